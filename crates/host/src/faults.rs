@@ -8,14 +8,14 @@ use conclave_types::RoomName;
 use tonic::Status;
 use tracing::error;
 
-/// Retry delay suggested to clients of an overloaded shard: about the time of a few log entries.
+/// Retry delay suggested to clients of an overloaded shard: about the time that committing a few log entries takes.
 pub const OVERLOADED_RETRY: Duration = Duration::from_millis(100);
 
 pub fn room_not_found(name: &RoomName) -> Fault {
     Fault::new(ErrorReason::RoomNotFound, format!("room {name} does not exist"))
 }
 
-/// Logs and returns an internal error for an outcome that belongs to a different operation, which is a bug.
+/// Logs and returns an internal error for the bug that a command returned the outcome type of a different operation.
 pub fn unexpected_outcome(operation: &'static str, outcome: &conclave_room::Outcome) -> Fault {
     error!(operation, ?outcome, "an operation returned the outcome of a different operation");
     Fault::internal(operation)
@@ -25,7 +25,8 @@ pub fn storage() -> Fault {
     Fault::internal("storage")
 }
 
-/// Converts an error from reading a client's stream: an oversized frame, undecodable bytes, or a lost connection.
+/// Converts a failure to read a client's stream into an API error. The cause is an oversized frame, undecodable bytes,
+/// or a lost connection.
 pub fn inbound(status: &Status) -> Fault {
     match status.code() {
         tonic::Code::OutOfRange | tonic::Code::ResourceExhausted => {
@@ -38,8 +39,8 @@ pub fn inbound(status: &Status) -> Fault {
     }
 }
 
-/// True if the error means that this leader cannot serve, rather than that the request is bad. The session stream then
-/// ends, and the gateway retries the frame elsewhere.
+/// True if the error is the leader's problem, such as lost leadership or overload, and not the request's. The host ends
+/// the session's stream on these errors, and the gateway retries the failed frame on a new stream.
 pub fn ends_stream(fault: &Fault) -> bool {
     matches!(
         fault.reason,

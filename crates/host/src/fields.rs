@@ -11,7 +11,7 @@ use conclave_types::limits::{
 
 use crate::faults::Fault;
 
-/// Checks the number of entries and the key and value sizes of metadata or annotations.
+/// Checks a `metadata` or `annotations` map against the limits on entry count, key size and value size.
 pub fn labels(field: &'static str, labels: &BTreeMap<String, String>) -> Result<(), Fault> {
     if labels.len() > MAX_LABELS {
         return Err(Fault::too_large(field, MAX_LABELS, labels.len()));

@@ -23,7 +23,7 @@ mod shard;
 
 mod maintenance;
 
-// Helper modules that all modules above use.
+// Helpers that the other modules of this crate share.
 mod cluster_time;
 mod faults;
 mod fields;

@@ -2,8 +2,8 @@
 //! gateways.
 //!
 //! Crash safety: the host writes a durable record of each replica before it opens the replica's Raft group. After a
-//! restart it therefore finds every group in which it may have voted. It opens these groups without waiting for the
-//! metadata group.
+//! restart, these records list every group in which the host may have voted. The host opens the recorded groups without
+//! waiting for the metadata group.
 
 pub(crate) mod admin;
 mod metrics;
@@ -55,15 +55,17 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum concurrent leadership transfers during a drain. More would compete for CPU and pause each shard longer.
+/// Maximum number of concurrent leadership transfers before a shutdown. More transfers would compete for CPU and pause
+/// each shard longer.
 const DRAIN_AT_ONCE: usize = 4;
-/// Time that connections get to close once the host stops; without a limit, an idle connection would block the stop.
+/// Time that open connections get to close when the host stops. Without this limit, an idle connection would keep the
+/// host from stopping.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum number of Raft groups that are stopped concurrently.
 const STOP_AT_ONCE: usize = 64;
-/// Pause between two rounds of leadership transfers during a drain.
+/// Pause between two rounds of leadership transfers before a shutdown.
 const DRAIN_ROUND_PAUSE: Duration = Duration::from_millis(20);
-/// Time limit of a drain, after which the host stops anyway.
+/// Time limit for transferring all leaderships before a shutdown. After this time the host stops anyway.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A host's own settings.
@@ -72,7 +74,8 @@ pub struct HostOptions {
     pub cluster: ClusterOptions,
     pub raft: RaftOptions,
     pub token: ClusterToken,
-    /// Time from a document's first edit to its automatic version. `None` disables automatic versions.
+    /// Time from the first edit of a document until the host automatically saves a version of the document. `None`
+    /// disables automatic versions.
     pub version_interval: Option<Duration>,
     /// The host's metrics; shared with the thread that drives the log writer.
     pub instruments: Arc<HostInstruments>,
@@ -83,7 +86,7 @@ pub struct HostParts {
     pub folder: DataFolder,
     pub engine: Arc<dyn Engine>,
     pub clock: Arc<dyn Clock>,
-    /// Connections to the internal listener.
+    /// Incoming connections from peer hosts, gateways and operators.
     pub incoming: Incoming,
     pub blocking: Blocking,
 }
@@ -112,8 +115,8 @@ pub struct Host {
 }
 
 impl Host {
-    /// Starts a host. `drive` receives the log writer and log syncer before anything is written. It must run each until
-    /// it is closed, on a thread that may block.
+    /// Starts a host. The callback `drive` receives the log writer and the log syncer before the host writes anything.
+    /// `drive` must run each of the two on a thread that may block, and keep it running until it is closed.
     pub async fn start(
         options: HostOptions,
         parts: HostParts,
@@ -176,8 +179,8 @@ impl Host {
         Ok(host)
     }
 
-    /// Returns a watch that is set once the host can no longer take part in the cluster. The process should then exit
-    /// with that error.
+    /// Returns a watch channel that receives an error once the host can no longer take part in the cluster. The process
+    /// should exit with that error.
     pub fn failure(&self) -> watch::Receiver<Option<Arc<ClusterError>>> {
         self.cluster.failure()
     }
@@ -197,14 +200,14 @@ impl Host {
         })
     }
 
-    /// The replicas that run here, the metadata group's among them.
+    /// Returns the Raft groups that have a replica on this host, including the metadata group.
     pub fn groups(&self) -> Vec<Group> {
         let shards = self.serving.shards.read();
         self.cluster.meta_group().into_iter().chain(shards.values().map(|shard| shard.group())).cloned().collect()
     }
 
-    /// Transfers every leadership to another replica, where one is ready, including leaderships regained meanwhile.
-    /// Sessions resume at the new leaders.
+    /// Transfers the leadership of every group that this host leads to another replica, if one is ready. If this host
+    /// is re-elected meanwhile, the leadership is transferred again. Sessions resume at the new leaders.
     pub async fn drain(&self) {
         let meta = async {
             if let Some(group) = self.cluster.meta_group().filter(|group| has_other_voters(group)) {
@@ -217,8 +220,8 @@ impl Host {
         }
     }
 
-    /// Transfers this host's shard leaderships to other hosts, until only those remain that cannot be transferred.
-    /// Works in rounds, because an election may return a leadership to this host.
+    /// Transfers the leadership of this host's shards to other hosts. Repeats the transfers, because an election may
+    /// make this host leader again. Returns when no leadership remains that can be transferred.
     async fn drain_shards(&self) {
         let kept = Mutex::new(BTreeSet::new());
         loop {
@@ -239,17 +242,18 @@ impl Host {
                     }
                 })
                 .await;
-            // A shard notices the change of leader shortly after its Raft group does.
+            // Pause before the next round: `is_led_here` stays true for a moment after the Raft group has changed its
+            // leader.
             tokio::time::sleep(DRAIN_ROUND_PAUSE).await;
         }
     }
 
-    /// Stops serving, then the groups. Call [`Host::drain`] first.
+    /// Stops serving requests, then stops the Raft groups. Call [`Host::drain`] first.
     pub async fn stop(self) {
         self.keep.cancel();
         self.serve.cancel();
-        // First wait for the task that opens replicas, or it would reopen those that are stopped below. The wait ends,
-        // because that task has been told to exit or has already panicked.
+        // First wait for the task that opens replicas to exit. While it runs, the task would reopen the replicas that
+        // are stopped below. This wait cannot hang, because the task was cancelled above or has already panicked.
         let _ = self.keeper.await;
         let shards: Vec<_> = std::mem::take(&mut *self.serving.shards.write()).into_values().collect();
         stream::iter(shards).for_each_concurrent(STOP_AT_ONCE, |shard| async move { shard.stop().await }).await;
@@ -269,7 +273,8 @@ impl Host {
         let admin = Admin::clone(&self.admin);
         let pages =
             readiness::add_readiness_endpoint(metrics::add_metrics_endpoint(Routes::default(), admin.clone()), missing);
-        // The peer, metadata and admin services share no concurrency limit with client traffic.
+        // The peer, metadata and admin services are outside the concurrency limit for client calls, so client load
+        // cannot block them.
         let router = Server::builder()
             // The metrics and readiness endpoints are fetched over HTTP/1.
             .accept_http1(true)

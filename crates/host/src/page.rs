@@ -3,10 +3,10 @@
 use conclave_types::limits::MAX_PAGE_BYTES;
 use prost::Message;
 
-/// Resources of one page: at most the requested number, and at most [`MAX_PAGE_BYTES`].
+/// One page of a list response. Holds at most the requested number of resources, and at most [`MAX_PAGE_BYTES`].
 ///
-/// Used for lists of rooms and participants, which may each have kilobytes of labels. Other lists need no byte limit: a
-/// thousand queues, documents or versions always fit into one message.
+/// Used for lists of rooms and participants, because one room or participant may have kilobytes of metadata. Other
+/// lists need no byte limit: a thousand queues, documents or versions always fit into one gRPC message.
 pub struct Page<R> {
     pub resources: Vec<R>,
     size: usize,
@@ -18,8 +18,8 @@ impl<R: Message> Page<R> {
         Page { resources: Vec::new(), size, bytes: 0 }
     }
 
-    /// Adds the next resource, or returns false if the page is full. The first resource always fits, so paging makes
-    /// progress.
+    /// Adds the next resource, or returns false if the page is full. The first resource is always accepted, so that an
+    /// oversized resource cannot block the listing.
     pub fn add(&mut self, resource: R) -> bool {
         let bytes = self.bytes + resource.encoded_len();
         if !self.resources.is_empty() && (self.resources.len() >= self.size || bytes > MAX_PAGE_BYTES) {

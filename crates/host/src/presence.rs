@@ -1,14 +1,18 @@
-//! Tracks presence: the participants currently attached to a shard's rooms. Kept in the leader's memory, never on disk.
+//! Tracks presence: the participants currently attached to a shard's rooms. Presence is kept in the leader's memory,
+//! never on disk.
 //!
-//! [`room`] holds the rules for one room, [`requests`] validates requests, and a [`lease`] is renewed by every frame.
-//! This module holds all rooms and the task that removes expired participants and publishes changes to the hub. Only
-//! that task publishes, so watchers see changes in order. It sleeps until work is due.
+//! [`room`] holds the rules for one room, and [`requests`] validates requests. Every frame of a session renews the
+//! [`lease`] of the session's participant. This module holds all rooms and one background task, which removes expired
+//! participants and publishes changes to watchers. No other task publishes presence changes, so watchers see them in
+//! order. The background task sleeps until a lease expires or a change is due to be published.
 //!
-//! A participant leaves when it detaches or its session ends cleanly. After a broken stream, the session must resume
-//! before the lease expires, or the participant is removed. A new leader starts empty: gateways re-attach their
-//! sessions' participants, and other participants return with their next renewal.
+//! A participant leaves when it detaches or its session ends cleanly. If a session's stream breaks, the participant
+//! stays until its lease expires, so that the session has time to resume. A new leader starts without participants.
+//! Gateways re-attach the participants of their sessions. A participant without a session returns when its client next
+//! renews the lease.
 //!
-//! The number of participants per room is limited. A room's state is dropped shortly after its last participant leaves.
+//! The number of participants per room is limited. A room's presence state is dropped shortly after its last
+//! participant leaves.
 
 mod lease;
 mod requests;
@@ -43,9 +47,10 @@ pub use requests::uid;
 pub struct Presence {
     time: Arc<ShardTime>,
     rooms: Mutex<Rooms>,
-    /// Each session's lease, which its frames renew. Modified under the `rooms` lock, read without it.
+    /// The presence lease of each session's participant. This map has its own lock, so that a frame can renew a lease
+    /// without locking `rooms`. Writers of the map also hold the `rooms` lock.
     sessions: RwLock<HashMap<SessionId, SessionLease>>,
-    /// Wakes the background task when work is due before its current deadline.
+    /// Wakes the background task early, when a lease check or a change is due before the task's timer fires.
     due: Notify,
 }
 
@@ -57,14 +62,14 @@ struct SessionLease {
 #[derive(Default)]
 struct Rooms {
     rooms: HashMap<RoomUid, RoomPresenceEntry>,
-    /// The time at which each room next has work due.
+    /// The time at which each room next needs the background task, for example to expire a lease or to publish changes.
     deadlines: BTreeSet<(Timestamp, RoomUid)>,
 }
 
 struct RoomPresenceEntry {
     name: RoomName,
     presence: RoomPresence,
-    /// Time at which this room next has work to do, as recorded in `deadlines`.
+    /// This room's time in `deadlines`: when the background task must next visit the room.
     next: Option<Timestamp>,
 }
 
@@ -73,7 +78,8 @@ impl Presence {
         Presence { time, rooms: Mutex::default(), sessions: RwLock::default(), due: Notify::new() }
     }
 
-    /// Attaches the caller, changes its participant or renews the lease.
+    /// Attaches the caller as a participant. If the caller is already attached, updates the participant's role and
+    /// attributes, and renews its lease.
     pub fn attach(
         &self,
         claims: &Claims,
@@ -143,8 +149,9 @@ impl Presence {
         Ok(v1::ListParticipantsResponse { participants: page.resources, next_page_token })
     }
 
-    /// Returns the participants as last published to watchers, ordered by name. Applying later events to this snapshot
-    /// gives the current state. It may already include changes that are being published.
+    /// Returns a snapshot for a new watcher: the participants as last published, ordered by name. Applying later events
+    /// to the snapshot gives the current state. The watcher may also receive events for changes that the snapshot
+    /// already includes.
     pub fn snapshot(&self, room: RoomUid, listener: Listener) -> Vec<v1::Participant> {
         let session = match listener {
             Listener::Session(session) => Some(session),
@@ -158,7 +165,8 @@ impl Presence {
         last_published.iter().map(|attached| participant(&name, attached)).collect()
     }
 
-    /// Returns the participants attached under these names, and the names that are not attached. Duplicates count once.
+    /// Looks up participants by name. Returns the participants found, and the names under which no participant is
+    /// attached. A repeated name counts once.
     pub fn resolve(&self, room: RoomUid, names: &[String]) -> (Vec<Holder>, Vec<String>) {
         let now = self.time.stamp();
         let asked: BTreeSet<&String> = names.iter().collect();
@@ -185,8 +193,9 @@ impl Presence {
         held.map(|lease| LeaseGuard { lease, time: self.time.clone() })
     }
 
-    /// Renews a session's lease. Called for every frame, so it costs one map lookup and one monotonic clock read; shard
-    /// time is read only if the last renewal is not very recent.
+    /// Renews the lease of a session's participant. This function runs for every frame and must be cheap: it normally
+    /// costs one map lookup and one read of the monotonic clock. It reads the shard's clock, which costs more, only if
+    /// the last renewal is not very recent.
     pub fn renew(&self, session: SessionId) {
         if let Some(held) = self.sessions.read().get(&session) {
             held.lease.renew_unless_recently_renewed(self.time.steady(), || self.time.stamp());
@@ -249,7 +258,8 @@ impl Presence {
         Some(done)
     }
 
-    /// Reads a room's presence state, or returns the default if it has none. Expiry is left to the background task.
+    /// Calls `read` with a room's presence state. Returns `T::default()` if the room has no presence state. Does not
+    /// remove expired participants; the background task does that.
     fn look<T: Default>(&self, room: RoomUid, now: Timestamp, read: impl FnOnce(&RoomPresenceEntry) -> T) -> T {
         let rooms = self.rooms.lock();
         if rooms.deadlines.first().is_some_and(|(at, _)| *at <= now) {
@@ -258,7 +268,8 @@ impl Presence {
         rooms.rooms.get(&room).map(read).unwrap_or_default()
     }
 
-    /// Calls [`Presence::reschedule`], then wakes the background task if this room is due first.
+    /// Calls [`Presence::reschedule`], then wakes the background task if this room has the earliest deadline of all
+    /// rooms.
     fn reschedule_and_wake(&self, rooms: &mut Rooms, room: RoomUid) {
         self.reschedule(rooms, room, self.time.stamp());
         if rooms.deadlines.first().is_some_and(|(_, first)| *first == room) {
@@ -266,7 +277,7 @@ impl Presence {
         }
     }
 
-    /// Updates the session lease map and the room's next deadline after a change to the room.
+    /// Updates `sessions` and the room's entry in `deadlines`, after the room's participants changed.
     fn reschedule(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
         let Some(named) = rooms.rooms.get_mut(&room) else { return };
         let (departed, arrived) = named.presence.take_session_lease_changes();
@@ -322,7 +333,8 @@ impl Drop for LeaseGuard {
     }
 }
 
-/// Publishes changes if the room has watchers. A later watcher sees them in its snapshot.
+/// Publishes presence changes if the room has watchers. A watcher that subscribes later finds the changes in its
+/// initial snapshot.
 fn publish(hub: &Hub, room: RoomUid, name: &RoomName, now: Timestamp, changes: &[Change]) {
     if !changes.is_empty() && hub.has_listeners(room, Channel::Participants) {
         let events = changes.iter().map(|change| Arc::new(published(name, now, change)));

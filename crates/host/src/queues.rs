@@ -1,7 +1,8 @@
-//! Queues on a shard's leader: validation of requests, reads, and the delivery of items to consumers.
+//! Serves queues on a shard's leader: validates requests, answers reads, and delivers items to consumers.
 //!
-//! [`receive`] serves one call, [`consume`] a stream. Both check the [`availability`] of items and propose a lease.
-//! When no item is ready, they join the queue's wait list in [`waiters`].
+//! [`receive`] serves a unary receive call, and [`consume`] serves a stream of deliveries. Both check the
+//! [`availability`] of items, and propose a command that leases the items. When no item is ready, the call or stream
+//! joins the queue's wait list in [`waiters`].
 
 pub mod admission;
 pub mod availability;

@@ -14,7 +14,8 @@ use crate::fields;
 use crate::page::Page;
 use crate::shard::{Shard, broken};
 
-/// Number of rooms read per step while a page is filled; small, because each may have half a megabyte of labels.
+/// Number of rooms that are read from the store at once while a list page is filled. The number is small, because one
+/// room may have half a megabyte of metadata and annotations.
 const LIST_STEP: usize = 16;
 
 pub async fn get_room(
@@ -98,17 +99,21 @@ fn retention(retention: &MessageRetention) -> v1::MessageRetention {
     }
 }
 
-/// An etag revision that never matches, because a room's first revision is 1.
+/// Expected revision for an etag that must not match. No room has this revision, because a room's first revision is 1.
 const NEVER_AN_ETAG: u64 = 0;
 
-/// Returns a room's etag: its room number, which is never reused for that name, and the revision of its last update.
+/// Returns a room's etag, which consists of the room's number and the revision of the room's last update. A room that
+/// is recreated under the same name gets a new number, so old etags never match the new room.
 pub fn etag_of(room: RoomUid, revision: u64) -> String {
     format!("{}-{revision}", room.number.0)
 }
 
-/// Parses an etag into the expected revision; an empty etag matches any. An etag of an earlier room with the same name
-/// yields a revision that never matches. The mismatch is reported by the state machine rather than here, because only
-/// the state machine knows whether the request is a retry.
+/// Parses an etag into the room revision that the request expects. Returns `None` for an empty etag, which matches
+/// every revision.
+///
+/// An etag of a deleted room with the same name yields a revision that never matches. This function does not reject
+/// such an etag; the state machine does. The request may be a retry of a write that already succeeded, and only the
+/// state machine can recognise a retry.
 pub fn etag(room: RoomUid, etag: &str) -> Result<Option<u64>, Fault> {
     if etag.is_empty() {
         return Ok(None);

@@ -15,7 +15,8 @@ pub enum Resource<'a> {
     Entry(&'a EntryKey),
 }
 
-/// Checks the scope that a method's options name.
+/// Checks that the caller's claims grant `scope` for `resource`. Each API method declares its scope in its protobuf
+/// options.
 pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<(), Fault> {
     match (scope, resource) {
         (Scope::None | Scope::ByRequest, _) => Ok(()),
@@ -45,8 +46,8 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
     }
 }
 
-/// Checks the permissions to read, write or list rooms; accepts any other scope. Called before the room is looked up,
-/// so that a caller without the permission does not learn whether the room exists.
+/// Checks `scope` if it is the permission to read, write or list rooms. Any other scope passes here. This check runs
+/// before the room is looked up, so that a caller without the permission does not learn whether the room exists.
 pub fn check_before_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     match scope {
         Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),
@@ -117,7 +118,7 @@ pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_any_entry(), "state")
 }
 
-/// Like [`need`], for a scope that depends on the keys in a field of the request.
+/// Like [`need`], for a permission that applies per state key. The error names the request field that selects the keys.
 fn need_for_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
     need(allowed, scope).map_err(|mut fault| {
         fault.message += &format!(" for every key that `{field}` selects");

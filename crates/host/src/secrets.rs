@@ -1,4 +1,5 @@
-//! Verifies claims, signs and verifies resume tokens with the cluster secret, and generates session ids.
+//! Uses the cluster secret to verify a caller's signed claims, and to sign and verify resume tokens. Also generates
+//! session ids.
 
 use conclave_auth::{Claims, ResumeToken, verify_claims};
 use conclave_types::{SessionId, Timestamp};
@@ -32,8 +33,8 @@ impl Secrets {
         Ok(SessionId(bytes))
     }
 
-    /// Generates the id of a new session that replaces one that the host does not know. The new id keeps the old id's
-    /// prefix; see [`line()`].
+    /// Generates a new session id for a client whose previous session is unknown to the host. The new id starts with
+    /// the same bytes as the old id; see [`line()`].
     pub fn new_replacement_session_id(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session()?;
         next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);
@@ -41,7 +42,7 @@ impl Secrets {
     }
 }
 
-/// Length of the session id prefix that is kept when a client's session is replaced.
+/// Number of leading bytes that a replacement session's id copies from the id of the client's previous session.
 const PREFIX_BYTES: usize = 8;
 
 /// Returns the id prefix, in hexadecimal, that all successive sessions of one client share.

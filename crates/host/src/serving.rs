@@ -1,4 +1,5 @@
-//! The state that the services of one host share: its shards, the cluster's table, and the check of claims.
+//! The state that all gRPC services of a host share: the host's shards and the cluster table. Also verifies the signed
+//! claims of each request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ pub struct Serving {
     pub time: ClusterTime,
     /// Notified whenever this host gains or loses the leadership of a shard.
     pub leadership_changed: watch::Sender<()>,
-    /// Local replicas that failed to open, with the reason. The other replicas serve those shards.
+    /// Replicas that this host failed to open, with the reason. Replicas on other hosts serve these shards.
     pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
     /// Number of completed membership changes in groups that this host led.
     pub rebuilds: AtomicU64,
@@ -57,8 +58,9 @@ impl Serving {
         Ok(self.table.borrow().as_ref().ok_or_else(Fault::no_leader)?.shards.len() as u16)
     }
 
-    /// Returns a shard that is hosted here. Fails until the cluster table marks the shard as active. Before that, a
-    /// replica that lost its disk could initialize the Raft group a second time, so it is not safe to serve requests.
+    /// Returns this host's replica of a shard. Fails until the cluster table marks the shard as active. A shard that is
+    /// still being created cannot safely serve requests, because a replica that lost its disk could initialize the Raft
+    /// group a second time.
     pub fn shard(&self, id: ShardId) -> Result<Arc<Shard>, Fault> {
         let state = self.table.borrow().as_ref().and_then(|table| table.shard(id)).map(|shard| shard.state);
         match state {
@@ -84,8 +86,8 @@ impl Serving {
         })
     }
 
-    /// Returns the gateway's name for a client's stream, which is stable across hosts. Generates a name if the gateway
-    /// sent none.
+    /// Returns the name that the gateway gave a client's stream. The name stays the same when the stream moves to
+    /// another host. Generates a name if the gateway sent none.
     pub fn stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
         match metadata.get(STREAM_HEADER).and_then(|name| name.to_str().ok()) {
             Some(name) => Ok(name.to_owned()),

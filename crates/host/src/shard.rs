@@ -1,4 +1,5 @@
-//! One shard's replica on this host: its Raft group, its tables, and its leader state while it is the leader.
+//! One shard's replica on this host: the Raft group, the stored room data, and the in-memory state that exists only
+//! while the replica is leader.
 
 pub mod leader_clock;
 pub mod leadership;
@@ -42,7 +43,7 @@ use crate::workers::Workers;
 #[cfg(test)]
 mod tests;
 
-/// Factory for the clocks of a group's other voters; called each time this replica becomes leader.
+/// Creates the source of wall-clock readings for a group's other voters. Called each time this replica becomes leader.
 pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Sync>;
 
 /// Factory for a task that starts each time this replica becomes leader. The task must end when leadership ends.
@@ -78,7 +79,7 @@ impl ShardBuilder {
         ShardBuilder { signals, engine, workers, leader_tasks: Vec::new(), level, leadership_changed }
     }
 
-    /// Sets the cluster's feature level, which limits proposals to those that all hosts understand.
+    /// Sets the cluster's feature level. The shard proposes only commands that hosts at this level understand.
     pub fn with_level(self, level: ClusterFeatureLevel) -> Self {
         ShardBuilder { level, ..self }
     }
@@ -130,12 +131,12 @@ impl Shard {
         self.id.group()
     }
 
-    /// Returns the tables as they are now, for a read with several lookups.
+    /// Returns a snapshot of the room tables, so that several lookups see the same state.
     pub fn snapshot_tables(&self) -> SnapshotTables {
         SnapshotTables(self.snapshot())
     }
 
-    /// Returns the live tables.
+    /// Returns the room tables without taking a snapshot. Each lookup sees the latest writes.
     pub fn tables(&self) -> EngineTables<'_, dyn Engine> {
         EngineTables(&*self.engine)
     }
@@ -165,16 +166,17 @@ impl Shard {
         &self.signals.marks
     }
 
-    /// Returns the documents that await an automatic version.
+    /// Returns the edited documents for which a version has yet to be saved automatically.
     pub fn edited(&self) -> &Edited {
         &self.signals.edited
     }
 
-    /// Returns the shard's queue metrics: item counts from its time as leader, and current receivers.
+    /// Returns the shard's queue metrics: the items handled while this replica was leader, the items in the queues now,
+    /// and the waiting consumers.
     pub fn queue_metrics(&self) -> ShardQueueMetrics {
         let takers = self.signals.leading.read().as_deref().map(LeaderState::takers);
-        // Read the shard's item counts, which are one stored record. A read error is ignored here; requests that need
-        // the table will report it.
+        // Read the numbers of queued items, which the shard keeps in a single record. Ignore a read error here; client
+        // requests that read the same data will report the error.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
@@ -209,7 +211,8 @@ impl Shard {
         }
     }
 
-    /// Confirms that this replica leads and has applied everything acknowledged before the call.
+    /// Confirms that this replica is still the leader, and has applied every write that was acknowledged before this
+    /// call.
     pub async fn read_barrier(&self) -> Result<(), Fault> {
         if planted(Bug::ReadWithoutBarrier) {
             return Ok(());
@@ -220,7 +223,8 @@ impl Shard {
         })
     }
 
-    /// Waits until a read can meet the requested consistency. Even a stale read requires this replica to be the leader.
+    /// Waits until this replica can serve a read at the requested consistency level. Fails on a follower, even if the
+    /// client accepts stale data.
     pub async fn wait_for_read_consistency(&self, consistency: i32) -> Result<(), Fault> {
         match Consistency::try_from(consistency) {
             Ok(Consistency::Stale) => self.leading().map(drop),
@@ -275,7 +279,8 @@ impl Shard {
         });
     }
 
-    /// Spawns a task that must end by itself when leadership ends. The shard waits for it when it stops.
+    /// Spawns a task that is never cancelled; the task must return by itself when leadership ends. [`Shard::stop`]
+    /// waits for the task.
     pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.tasks.spawn(task);
     }
@@ -288,11 +293,11 @@ impl Shard {
         self.group.clone().shutdown().await;
     }
 
-    /// Transfers leadership away if this node's wall clock is far from its peers'. Called before the new leader
-    /// timestamps any entry. Returns true on success. If the transfer fails, this node leads anyway, and starts its
-    /// clock close to the voters' median.
+    /// Transfers leadership to another replica if this node's wall clock is far from the other voters' clocks. Called
+    /// before a new leader timestamps any entry. Returns true if leadership was transferred. If the transfer fails,
+    /// this node leads anyway, and its timestamps start close to the median of the voters' clocks.
     async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
-        // Ignore a read error here; `begin` logs it.
+        // Ignore a read error here. `Shard::begin` reads the same value again and logs the error.
         let applied = self.applied_clock().unwrap_or_default();
         let Some(skewed_ms) = clock_skew_beyond_tolerance_ms(applied, clock, &*voters(&self.group)) else {
             return false;
@@ -339,15 +344,15 @@ impl Shard {
     }
 }
 
-/// Pause before restarting the leader state after the group refused an entry. The usual causes, an expired leader lease
-/// or a failed transfer, last about this long.
+/// Pause before the shard recreates its leader state after Raft refused an entry. Raft usually refuses because the
+/// leader's lease expired or a leadership transfer failed. Both conditions last about this long.
 const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
-/// Creates and drops the shard's leader state as its Raft group gains and loses leadership.
+/// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.
 ///
-/// When Raft refuses an entry, the proposer ends the leader state, although this replica may still be leader in the
-/// same term. This task then recreates the state. Otherwise the shard would refuse all requests until the next
-/// election.
+/// The proposer also ends the leader state whenever Raft refuses an entry, although this replica may still be leader in
+/// the same term. In that case this task recreates the leader state. Without a new leader state, the shard would refuse
+/// all requests until the next election.
 async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
     let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
     loop {

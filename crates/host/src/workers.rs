@@ -1,7 +1,8 @@
 //! Runs work that would block the serving threads: decoding, merging and compacting large documents.
 //!
-//! The work runs on the runtime's blocking threads, at most one job per core. Jobs that load a document have separate
-//! permits, because a loaded document takes many times its stored size. A large document is loaded alone.
+//! The work runs on the runtime's blocking threads. Jobs on encoded updates and jobs that load a document each have
+//! their own limit of one job per core. Loading has a separate limit because a loaded document takes many times its
+//! stored size in memory. While a large document is loaded, no other job loads a document.
 
 use std::sync::Arc;
 use std::thread::available_parallelism;
@@ -13,7 +14,8 @@ use tracing::error;
 use crate::documents::pages::PagedJsonCache;
 use crate::faults::Fault;
 
-/// Size above which only one document is loaded at a time. A loaded document takes up to 24 times its stored size.
+/// Stored size above which a document counts as large. While a large document is loaded, no other job loads a document.
+/// A loaded document takes up to 24 times its stored size in memory.
 const LARGE_BYTES: u64 = 2 << 20;
 
 /// Selects where blocking work runs.
@@ -22,7 +24,8 @@ pub enum Blocking {
     /// On the runtime's blocking threads.
     #[default]
     Threads,
-    /// On the calling thread, for simulations, whose virtual clock cannot account for other threads.
+    /// On the calling thread. Simulations use this variant, because their virtual clock does not wait for work on other
+    /// threads.
     Inline,
 }
 
@@ -61,12 +64,14 @@ impl Workers {
         }
     }
 
-    /// Returns the cache of paged JSON, which avoids loading a document for every page.
+    /// Returns the cache of documents that were converted to JSON. A client that reads the JSON page by page is served
+    /// from the cache, without loading the document again.
     pub fn paged_json_cache(&self) -> &PagedJsonCache {
         &self.paged_json_cache
     }
 
-    /// Runs work on encoded updates on the worker pool. The work must not load a Yjs document.
+    /// Runs a job on the worker pool that handles Yjs updates only in their encoded form. The job must not load a Yjs
+    /// document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
         run(&self.requests, 1, self.blocking, work).await
     }
@@ -82,8 +87,8 @@ impl Workers {
     }
 }
 
-/// Runs `work` once it has acquired `places` permits of the semaphore. If this future is dropped after the work has
-/// started, the work still runs to its end and holds the permits until then.
+/// Acquires `places` permits of the semaphore, then runs `work`. Dropping this future does not interrupt work that has
+/// started; the work keeps the permits until it finishes.
 async fn run<T: Send + 'static>(
     semaphore: &Arc<Semaphore>,
     places: u32,

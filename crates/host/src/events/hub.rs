@@ -1,20 +1,22 @@
-//! The leader's publish-subscribe hub, which passes a room's events to its listeners.
+//! The leader's publish-subscribe hub, which passes a room's events to the room's listeners.
 //!
 //! The hub has one channel per event source, such as a document or a room's messages. A channel exists while it has
-//! listeners. It keeps the newest events in a ring buffer, each encoded once. A listener holds only a position in that
-//! buffer and reads when its stream has capacity, so a slow listener affects no other. If events are evicted before a
-//! listener has read them, the listener is told that it fell behind. It then reads the missed events from storage.
-//! Events that are not stored are lost; each listener has an exact count of those that it lost.
+//! listeners. Each channel keeps its newest events, already encoded, in a ring buffer. A listener holds only a position
+//! in the ring buffer, and reads when its stream has capacity. A slow listener therefore delays no other listener.
 //!
-//! An event is published only after its write batch is readable in the store. A listener that joins and then reads
-//! storage therefore misses nothing: earlier events are in storage, later ones in the ring buffer. An event may be in
-//! both; its revision identifies the duplicate.
+//! If the ring buffer evicts events that a listener has not read, the hub tells the listener that it fell behind. The
+//! listener reads the missed events from storage instead. Events that are never stored, such as ephemeral messages, are
+//! lost. The hub counts exactly how many events each listener lost.
 //!
-//! A ring buffer is limited in events and bytes. Costs:
+//! An event is published only after its write batch is readable in the store. A listener misses nothing if it first
+//! joins the channel and then reads storage: events from before the join are in storage, and later events are in the
+//! ring buffer. An event may be in both places; the listener recognises the duplicate by its revision.
 //!
-//! - one publish per channel, regardless of the number of listeners;
+//! A ring buffer has limits on the number of events and on their total size. Publishing costs:
+//!
+//! - one append per channel, regardless of the number of listeners;
 //! - one wake-up per idle listener;
-//! - one comparison per listener when an unstored event is evicted, to count it as lost.
+//! - one comparison per listener for each evicted event that is not in storage, to count the event as lost.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -25,14 +27,14 @@ use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, 
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 
-/// Maximum number and bytes of events that a channel buffers for slow listeners.
+/// Limits on the number and the total size of the recent events that a channel keeps in memory for slow listeners.
 pub const RING_EVENTS: usize = 8_192;
 pub const RING_BYTES: usize = 4 << 20;
 
 /// A category of a room's events that a listener can join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Channel {
-    /// All topics of the room.
+    /// Events for listeners that watch the whole room.
     Room,
     Messages,
     Ephemeral,
@@ -42,7 +44,7 @@ pub enum Channel {
     State,
 }
 
-/// Subject of an event, used to filter for listeners that watch only part of a room.
+/// The part of a room that an event is about. Listeners that watch only some parts filter events by this value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EventSubject {
     Document(DocumentPath),
@@ -56,7 +58,7 @@ pub enum EventSubject {
     Participants,
     Ephemeral,
     Entry(EntryKey),
-    /// A marker that follows all changes of state entries up to its revision.
+    /// A marker that tells state watchers that all entry changes up to the marker's revision have been published.
     Progress,
 }
 
@@ -69,8 +71,8 @@ pub struct PublishedEvent {
     pub origin: Option<SessionId>,
     pub audience: Audience,
     pub about: EventSubject,
-    /// True if the event is the deletion of a document. All listeners of that document are then ended, including the
-    /// session that deleted it.
+    /// True if the event is the deletion of a document. The event ends every subscription to the document, including
+    /// the subscription of the session that deleted the document.
     pub ends_channel: bool,
     pub event: EncodedEvent,
 }
@@ -90,11 +92,11 @@ pub struct ParticipantUid(pub [u8; 16]);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Holder {
     pub uid: ParticipantUid,
-    /// The session that attached it, if one did.
+    /// The session that attached the participant; `None` if a unary call attached the participant.
     pub session: Option<SessionId>,
 }
 
-/// Identity of a listener, used to filter events.
+/// Identity of a listener, which decides whether the listener may see an event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listener {
     Session(SessionId),
@@ -105,7 +107,7 @@ pub enum Listener {
 }
 
 impl PublishedEvent {
-    /// True if the event is not stored, so a listener that misses it cannot recover it.
+    /// True if the event exists only in memory. A listener that misses the event cannot read it from storage.
     fn is_transient(&self) -> bool {
         self.revision == Revision(0)
     }
@@ -160,12 +162,12 @@ impl Ring {
 struct Member {
     listener: Listener,
     wake: Arc<Notify>,
-    /// True if an event was published since the listener last read the ring.
+    /// True if an event was published since the listener last read the channel's ring buffer.
     pending: AtomicBool,
     /// Position of the listener's next event in the ring buffer. This field and `dropped` change only under the
     /// buffer's lock.
     position: AtomicU64,
-    /// Number of events for this listener that were evicted before it read them and that cannot be read from storage.
+    /// Number of events that this listener lost: the ring buffer evicted them unread, and they are not in storage.
     dropped: AtomicU64,
 }
 
@@ -188,7 +190,7 @@ struct ChannelState {
 
 type Channels = RwLock<HashMap<(RoomUid, Channel), Arc<ChannelState>>>;
 
-/// The event channels of a shard, held by its leader.
+/// Passes the events of a shard's rooms to their listeners. Exists only on the shard's leader.
 #[derive(Debug, Default)]
 pub struct Hub {
     channels: Arc<Channels>,
@@ -209,7 +211,7 @@ impl Hub {
         ListenerHandle { room, channel, channels: self.channels.clone(), state, member, over: false }
     }
 
-    /// True if the channel has a listener. Events of other channels need not be encoded.
+    /// True if the channel has a listener. A publisher can skip encoding events for a channel without listeners.
     pub fn has_listeners(&self, room: RoomUid, channel: Channel) -> bool {
         self.channels.read().contains_key(&(room, channel))
     }
@@ -228,7 +230,7 @@ impl Hub {
         }
     }
 
-    /// Publishes events, in order, and returns how many listeners may see the last of them.
+    /// Publishes the events in order. Returns the number of listeners that may see the last event.
     pub fn publish(
         &self,
         room: RoomUid,
@@ -267,14 +269,16 @@ fn wake(members: &[Arc<Member>]) {
 /// Result of [`ListenerHandle::take`].
 #[derive(Debug, PartialEq, Eq)]
 pub enum Taken {
-    /// Events were returned, or skipped because they are not for this listener. More may be available.
+    /// The call read new events, and returned those that are meant for this listener (possibly none). More events may
+    /// be available.
     Some,
     /// No new events.
     Nothing,
-    /// Events were evicted before the listener read them, and it now continues after the newest event. `dropped` is the
-    /// number of unstored events that it lost, whether they were evicted or skipped.
+    /// The listener fell behind: the ring buffer evicted events that the listener had not read. The listener's position
+    /// jumps past the newest event. `dropped` counts the evicted and skipped events that the listener cannot read from
+    /// storage.
     Behind { dropped: u64 },
-    /// The room was deleted, or the document was deleted and all earlier events were read.
+    /// No more events will come: the room was deleted, or the listener has read up to the deletion of its document.
     Ended,
 }
 
@@ -286,7 +290,7 @@ pub struct ListenerHandle {
     channels: Arc<Channels>,
     state: Arc<ChannelState>,
     member: Arc<Member>,
-    /// True once the listener has read the event that ends the channel.
+    /// True once the listener has read the event that reports the deletion of its document.
     over: bool,
 }
 
@@ -296,15 +300,16 @@ impl ListenerHandle {
         self.member.pending.load(Ordering::Acquire)
     }
 
-    /// Appends to `taken` the events that this listener may see and that `wanted` accepts, up to `max_bytes` but at
-    /// least one. The events of one revision are never split.
+    /// Appends to `taken` the new events that this listener may see and that `wanted` accepts. Stops at `max_bytes`,
+    /// with two exceptions: the first event is always taken, and the events of one revision are always taken together.
     pub fn take(
         &mut self,
         max_bytes: usize,
         mut wanted: impl FnMut(&PublishedEvent) -> bool,
         taken: &mut Vec<Arc<PublishedEvent>>,
     ) -> Taken {
-        // Clear the flag before reading the ring, so that a concurrent publish sets it again.
+        // Clear `pending` before reading the ring buffer. An event that is published during the read sets `pending`
+        // again, and is not overlooked.
         self.member.pending.store(false, Ordering::SeqCst);
         if self.over || self.state.ended.load(Ordering::Acquire) {
             self.member.pending.store(true, Ordering::Release);

@@ -18,12 +18,12 @@ pub struct Update {
     pub participant: Option<ParticipantName>,
     pub path: DocumentPath,
     pub bytes: bytes::Bytes,
-    /// True if this is the document's compacted state up to `revision`, rather than one pushed update.
+    /// True if `bytes` holds the whole document up to `revision`; false if `bytes` holds one update from a client.
     pub state: bool,
 }
 
 impl Update {
-    /// The update's events: one, or one for each part.
+    /// Encodes the update as one event, or as one event per part if the update exceeds [`PART_BYTES`].
     pub fn events(&self) -> Vec<EncodedEvent> {
         match self.bytes.len() {
             0..=PART_BYTES => vec![self.event()],

@@ -1,8 +1,8 @@
-//! Reconciles the Raft membership of each shard that this host leads with the cluster's table.
+//! Changes the Raft membership of each shard that this host leads until the membership matches the cluster table.
 //!
-//! `conclave-cluster` changes one group; this module chooses which groups to work on. Only a few run at once, because
-//! each rebuild reads a whole replica. Each attempt has a time limit, so an unresponsive new member does not block
-//! other groups.
+//! `conclave-cluster` performs the change for one group; this module chooses which groups to change. Only a few groups
+//! change at once, because a new member needs a copy of a whole replica. Each attempt has a time limit, so an
+//! unresponsive new member does not block other groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,12 +23,14 @@ use crate::shard::Shard;
 
 /// Maximum number of groups whose membership is changed concurrently.
 const MAX_CONCURRENT: usize = 2;
-/// Time limit of one attempt on a group, after which other groups go first. The new member keeps catching up.
+/// Time limit of one attempt to change a group's membership. After the limit, other groups get their turn, while the
+/// group's new member keeps catching up in the background.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Delay before a group is retried, and the polling interval for changes that send no notification.
+/// Delay before a group's membership change is retried. Also the interval at which groups with unfinished changes are
+/// polled.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Runs until the host stops.
+/// Changes the Raft members of the shards that this host leads to match the cluster table, until the host stops.
 pub async fn reconcile_shard_members(serving: Arc<Serving>, keep: CancellationToken) {
     let mut leadership = serving.leadership_changed.subscribe();
     let mut table = serving.table.clone();
@@ -58,7 +60,7 @@ pub async fn reconcile_shard_members(serving: Arc<Serving>, keep: CancellationTo
     }
 }
 
-/// Returns the shards that this host leads and whose members differ from the table.
+/// Returns the shards that this host leads and whose Raft members differ from those in the cluster table.
 fn differing(serving: &Serving, table: &ClusterTable) -> BTreeMap<ShardId, Arc<Shard>> {
     let shards = serving.shards.read();
     let differs = |shard: &Shard| {
@@ -88,7 +90,8 @@ struct Scheduler {
 }
 
 impl Scheduler {
-    /// Returns the groups to work on now. They count as in progress until `ended` is called.
+    /// Returns the groups whose membership change should start now. Each change counts as in progress until `ended` is
+    /// called for its group.
     fn next(&mut self, due: impl Iterator<Item = ShardId>, now: Instant) -> Vec<ShardId> {
         let due: BTreeSet<ShardId> = due.collect();
         self.ended.retain(|id, _| due.contains(id));

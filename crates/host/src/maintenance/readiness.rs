@@ -1,11 +1,15 @@
-//! Decides whether this host is ready: whether another host may be stopped without a shard losing its majority.
+//! Decides whether this host is ready. "Ready" means that another host may be stopped without a shard losing its
+//! majority. Kubernetes counts the ready hosts before it allows a host to be stopped.
 //!
-//! A host is ready once it has every replica that the cluster's table lists for it, each replica has a vote and has
-//! caught up, and the store takes writes. Kubernetes counts ready hosts before it lets one be stopped.
+//! A host is ready when it meets these requirements:
 //!
-//! A requirement that was met within the last [`GRACE_PERIOD`] still counts as met. Brief lapses, caused by load or an
-//! election, therefore do not make a host unready. A newly started process gets no such grace until it has met the
-//! requirement once.
+//! - The host has every replica that the cluster table lists for it.
+//! - Each replica is a voter and has caught up with the log.
+//! - The store accepts writes.
+//!
+//! A requirement that was met within the last [`GRACE_PERIOD`] still counts as met, so a brief lapse under load or
+//! during an election does not make a host unready. After a process starts, the grace period applies to a requirement
+//! only once the requirement has been met.
 
 mod observer;
 
@@ -16,7 +20,7 @@ use conclave_types::{GroupId, ReplicaId};
 
 pub use observer::{Observer, add_readiness_endpoint};
 
-/// Grace period for which a requirement still counts as met after it last held.
+/// Time for which a host stays ready after a readiness requirement stops being met.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// Maximum number of committed entries that a replica may lack and still count as caught up. It is not zero, because
 /// under load every follower lags a little.
@@ -24,23 +28,25 @@ const CAUGHT_UP_WITHIN: u64 = 1_000;
 /// Maximum number of replicas listed by name in a not-ready message; the others are only counted.
 const NAMED_REPLICAS: usize = 5;
 
-/// State of this host at one moment.
+/// The facts about this host that decide its readiness, at one moment.
 #[derive(Debug, Clone)]
 pub struct HostView {
-    /// The replicas that the cluster's table lists for this host; `None` until the table lists the host with its
-    /// current store. A replica that is not open here maps to `None`.
+    /// The replicas that the cluster table lists for this host. A replica that this host has not opened maps to `None`.
+    /// The whole field is `None` until the cluster table lists this host with the number of its current store.
     pub replicas: Option<BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>>>,
     pub takes_writes: bool,
 }
 
-/// State of one replica at one moment, as this host knows it.
+/// The facts about one local replica that decide the host's readiness, at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaView {
     pub has_stopped: bool,
     /// True if the replica is a voter and no membership change of its group is in progress.
     pub has_vote: bool,
-    /// True if this host recently received a message from the group's leader. If no other leader is known, true if it
-    /// recently heard from a majority of the voters' hosts, counting itself.
+    /// True if this replica is in contact with its group:
+    ///
+    /// - A follower that knows its leader must have heard from the leader recently.
+    /// - Any other replica must have heard recently from a majority of the voters, counting itself.
     pub hears_majority: bool,
     /// Number of committed entries that the replica has not applied. `None` until it knows the commit index.
     pub entries_behind: Option<u64>,
@@ -54,7 +60,7 @@ pub enum Requirement {
     Replica(GroupId, ReplicaId),
 }
 
-/// The time at which each requirement was last met, on the host's monotonic clock.
+/// The time at which each readiness requirement was last met, on the host's monotonic clock.
 pub type MetAt = BTreeMap<Requirement, Duration>;
 
 /// Reason why a requirement is not met.
@@ -92,7 +98,7 @@ pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<
 }
 
 impl HostView {
-    /// Returns every requirement, with the reason if it is not met now.
+    /// Returns every readiness requirement. Each unmet requirement comes with the reason why it is not met.
     fn requirements(&self) -> Vec<(Requirement, Option<UnreadyReason>)> {
         let registration = self.replicas.is_none().then_some(UnreadyReason::Registration);
         let writes = (!self.takes_writes).then_some(UnreadyReason::Writes);
@@ -166,13 +172,13 @@ mod tests {
         ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(0) };
     const START: Duration = Duration::from_secs(1_000);
 
-    /// Builds a writable host with these replicas; the first belongs to the metadata group.
+    /// Builds a host that has these replicas and accepts writes. The first replica belongs to the metadata group.
     fn host(replicas: &[Option<ReplicaView>]) -> HostView {
         let replicas = (0..).zip(replicas).map(|(group, view)| ((GroupId(group), ReplicaId(7)), view.clone()));
         HostView { replicas: Some(replicas.collect()), takes_writes: true }
     }
 
-    /// Returns the readiness decision for a process that has just started.
+    /// Returns the reason why a newly started host with this state is not ready, or `None` if the host is ready.
     fn readiness_of_new_process(view: &HostView) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }

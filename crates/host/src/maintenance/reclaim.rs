@@ -1,7 +1,7 @@
 //! Periodically asks the store to reclaim the disk space of deleted data.
 //!
-//! A store that receives writes does this by itself. This task covers idle periods, for example after a long queue was
-//! emptied.
+//! A store that receives writes reclaims the space through its normal compactions. This task is for an idle store, for
+//! example after a long queue was emptied.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +13,13 @@ use tracing::warn;
 
 use crate::workers::Blocking;
 
-/// Minimum time between two reclaim calls.
+/// Minimum time between two requests to the store to reclaim disk space.
 const PAUSE: Duration = Duration::from_secs(60);
-/// Limit on the average rate at which reclaiming rewrites data. One call may rewrite the whole store, so the pause
-/// between calls grows with the bytes rewritten.
+/// Limit on the average rate at which the store rewrites data to reclaim disk space. One `reclaim` call may rewrite the
+/// whole store, so a larger store gets a longer pause between calls.
 const REWRITTEN_BYTES_PER_SECOND: u64 = 4 << 20;
 
-/// Runs until the host stops.
+/// Periodically reclaims the disk space of deleted data, until the host stops.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         let mut pause = PAUSE;

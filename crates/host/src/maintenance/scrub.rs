@@ -1,7 +1,7 @@
-//! Scrubs this host's store: reads all of it slowly and repeatedly, so that corruption of rarely read data is found
-//! while the peers are still healthy.
+//! Scrubs this host's store: reads all of the store slowly and repeatedly. The scrub finds corruption of rarely read
+//! data while the other replicas are still intact.
 //!
-//! A read that finds corruption reports it to the store, which ends the process; this module does not handle it.
+//! This module does not handle corruption. The store records the corruption that a read finds, and the process ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,17 @@ use tracing::{info, warn};
 
 use crate::workers::Blocking;
 
-/// Bytes read per step, and the minimum pause after a step: at most 4 MiB per second.
+/// Bytes that the scrub reads per step, and the minimum pause after a step. Together they limit the scrub to 4 MiB per
+/// second.
 const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
-/// Minimum pause as a multiple of the step's duration, so that a busy host is scrubbed more slowly. Limited only to 4
-/// MiB per second, the scrub used 6% of a core.
+/// Minimum pause after a scrub step, as a multiple of the step's duration. Steps take longer on a busy host, so a busy
+/// host is scrubbed more slowly. With only the limit of 4 MiB per second, the scrub used 6% of a core.
 const PAUSE_FACTOR: u32 = 99;
 /// Pause between two full scrubs of the store.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// Runs until the host stops. A step in progress at that time runs to completion.
+/// Scrubs the store repeatedly until the host stops. Stopping the host does not interrupt the current read step.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         loop {

@@ -67,7 +67,8 @@ fn add_engine_metrics(figures: &mut Figures, engine: &EngineStatus) {
     figures.set(&LOG_SYNCS, engine.syncs);
     figures.set(&WAL_WRITTEN, engine.wal_bytes);
     for family in &engine.families {
-        // Look up the engine's own name of the column family, because a label must be `'static`.
+        // A metric label must be `'static`, but `family.name` is a `String`. Look up the same name among the engine's
+        // constants.
         let Some(known) = Family::ALL.into_iter().find(|known| known.name() == family.name) else { continue };
         let label = LabelValue::Name(known.name());
         figures.set_with_label(&STORE_OPERATIONS, label, family.operations);

@@ -14,7 +14,7 @@ pub fn record(engine: &dyn Engine, shard: ShardId, replica: ReplicaId) -> Result
     engine.sync()
 }
 
-/// Deletes the record of a replica that was replaced by one in another store.
+/// Deletes this store's record of a shard's replica. Called after a replica in another store has replaced this replica.
 pub fn forget(engine: &dyn Engine, shard: ShardId) -> Result<(), EngineError> {
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(shard));
@@ -22,7 +22,7 @@ pub fn forget(engine: &dyn Engine, shard: ShardId) -> Result<(), EngineError> {
     engine.sync()
 }
 
-/// All replicas recorded here.
+/// Returns the shard id and replica id of every replica that is recorded in this store.
 pub fn hosted(engine: &dyn Engine) -> Result<Vec<(ShardId, ReplicaId)>, EngineError> {
     let range = KeyRange { from: vec![HOSTED], to: vec![HOSTED + 1] };
     let read = |pair: Result<(bytes::Bytes, bytes::Bytes), EngineError>| {

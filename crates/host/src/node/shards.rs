@@ -24,15 +24,17 @@ use crate::shard::time::VoterClocks;
 use crate::shard::{Shard, ShardBuilder, VoterClocksOf};
 use crate::workers::Workers;
 
-/// Time that a new shard's preferred leader gets to initialize the Raft group before another replica does.
+/// Time that a new shard's other replicas wait for the preferred leader to initialize the Raft group. After this time
+/// they initialize the group themselves.
 const INITIALIZE_FALLBACK_DELAY: Duration = Duration::from_secs(3);
 
-/// Delay before retrying a failed request to the metadata group to activate a new shard.
+/// Delay before this host asks the metadata group again to activate a new shard, after the request failed.
 const ACTIVATE_AGAIN: Duration = Duration::from_secs(1);
 
 pub struct ReplicaManager {
     pub node: NodeUuid,
-    /// Number of this host's store. Replicas that the table lists under another store number are not opened.
+    /// Number of this host's store. A host that replaces a lost store gives the new store a higher number. The host
+    /// opens only the replicas that the cluster table lists under this number.
     pub store: u32,
     pub engine: Arc<dyn Engine>,
     pub workers: Arc<Workers>,
@@ -55,8 +57,8 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Opens and stops replicas as the cluster table changes, until `keep` is cancelled. A replica that is being opened
-    /// at that time is opened completely, because a half-opened replica would never be stopped.
+    /// Opens and stops replicas as the cluster table changes, until `keep` is cancelled. Cancellation does not
+    /// interrupt the opening of a replica, because nothing would ever stop a half-opened replica.
     pub async fn follow(self, mut table: TableWatch, keep: CancellationToken) {
         while !keep.is_cancelled() {
             let present = table.borrow_and_update().clone();
@@ -84,12 +86,11 @@ impl ReplicaManager {
                 return Ok(());
             }
             let Some(hosted) = self.host(id, listed).await? else { continue };
-            // Initialize the Raft group of every shard that is still being created:
+            // Initialize the Raft group of every shard that is still being created. Do so even if the replica was
+            // opened before a restart, because all hosts may have crashed before any host initialized the group.
             //
-            // - This includes replicas that an earlier process opened, because all hosts may have crashed before any of
-            //   them initialized the group.
-            // - It excludes active shards. Their group already has members, so a replica with an empty log only needs
-            //   to catch up.
+            // Skip active shards. An active shard's group already has members, so a replica with an empty log only
+            // needs to catch up.
             //
             // All replicas initialize the group with the same members, because a shard's row in the cluster table does
             // not change while the shard is being created.
@@ -102,13 +103,13 @@ impl ReplicaManager {
         Ok(())
     }
 
-    /// Returns the replica that the table lists for this node, opening it if needed. Returns `None` if it is not in
-    /// this store.
+    /// Returns the replica that the cluster table lists for this node, and opens the replica if needed. Returns `None`
+    /// if the replica belongs to a different store than this host's current one.
     async fn host(&self, id: ShardId, listed: Replica) -> Result<Option<Arc<Shard>>, EngineError> {
         let hosted = self.serving.shards.read().get(&id).cloned();
         match (listed.store.cmp(&self.store), hosted) {
-            // The table still lists the replica in an earlier store, which this node has lost. The replica gets a new
-            // id once the table lists the node's current store.
+            // This node has replaced a lost store, but the cluster table still lists the replica in the lost store. The
+            // replica gets a new id once the cluster table lists the node's current store.
             (Ordering::Less, _) => Ok(None),
             (Ordering::Equal, Some(hosted)) if hosted.group().replica() == listed.replica => Ok(Some(hosted)),
             (Ordering::Equal, None) if self.serving.unopened.read().contains_key(&id) => Ok(None),
@@ -165,8 +166,9 @@ impl ReplicaManager {
     }
 }
 
-/// Initializes a new Raft group's membership. The preferred leader does so at once, which spreads leaders from the
-/// start; other replicas do so only after a delay. All use the same members, so the order does not matter.
+/// Initializes a new Raft group's membership. The shard's preferred leader initializes the group at once, so that it
+/// tends to win the first election and leaders are spread over the hosts. The other replicas initialize the group only
+/// after a delay. All replicas use the same members, so it is safe for any replica to be first.
 async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress>, preferred: bool) {
     if !preferred {
         tokio::time::sleep(INITIALIZE_FALLBACK_DELAY).await;
@@ -180,7 +182,8 @@ async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress
     }
 }
 
-/// The other voters' last reported clocks, advanced by this node's monotonic clock.
+/// Estimates the wall clocks of a group's other voters: each voter's last reported time, plus the time elapsed since
+/// the report.
 struct ReportedVoterClocks {
     voters: Vec<NodeUuid>,
     clocks: Arc<PeerClocks>,
@@ -195,7 +198,8 @@ impl VoterClocks for ReportedVoterClocks {
     }
 }
 
-/// The last reported clocks of all connected hosts, advanced by this node's monotonic clock.
+/// Estimates the wall clocks of all connected hosts: each host's last reported time, plus the time elapsed since the
+/// report.
 pub struct ReportedHostClocks {
     clocks: Arc<PeerClocks>,
     clock: Arc<dyn Clock>,

@@ -1,16 +1,18 @@
-//! A participant's lease: the time for which it stays attached without activity.
+//! A participant's lease: the time for which the participant stays attached without activity.
 //!
-//! Every frame of the session renews the lease, so renewals must be cheap. A renewal takes no lock, and is skipped if
-//! the last one was very recent. An expired lease is never renewed, because a listing may already have reported the
-//! participant as gone.
+//! Every frame of the participant's session renews the lease, so renewals must be cheap. A renewal takes no lock, and
+//! is skipped if the previous renewal was very recent.
+//!
+//! An expired lease is never renewed. A client may already have listed the room's participants and seen that this
+//! participant is gone.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// Renewals closer together than this are coalesced. To make up for a skipped renewal, a lease lasts up to this much
-/// longer than requested. It is never shorter.
+/// Minimum interval between renewals of a lease; a renewal that comes sooner is skipped. Every lease lasts this much
+/// longer than requested, so that a skipped renewal never makes a lease expire early.
 pub const RENEWAL_GRAIN_MS: u64 = 100;
 
 #[derive(Debug)]
@@ -65,8 +67,8 @@ impl Lease {
         }
     }
 
-    /// Calls [`Lease::renew`] unless the last renewal was very recent. Decides by the monotonic time `steady`, which is
-    /// cheaper to read than `now`.
+    /// Calls [`Lease::renew`] unless the last renewal was very recent. The check uses the monotonic time `steady`,
+    /// because calling `now` costs more.
     pub fn renew_unless_recently_renewed(&self, steady: Duration, now: impl FnOnce() -> Timestamp) {
         let steady_ms = steady.as_millis() as u64;
         let last = self.renewed_steady_ms.load(Ordering::Relaxed);
@@ -85,7 +87,7 @@ impl Lease {
         self.holds.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Releases one hold. If no other hold remains, the lease runs from `now`.
+    /// Undoes one call of [`Lease::hold`]. After the last release, the lease expires one lease length after `now`.
     pub fn release(&self, now: Timestamp) {
         self.renew(now);
         self.holds.fetch_sub(1, Ordering::AcqRel);

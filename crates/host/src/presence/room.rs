@@ -9,13 +9,20 @@
 //!             attach again, renew
 //! ```
 //!
-//! Changes are published in batches: the first at once, then at most one per [`BATCH_INTERVAL_MS`]. For each name, a
-//! batch holds the difference between the last published state and the current one. Several changes of a participant
-//! collapse into one, and a participant that joined and left within the interval is omitted. A new watcher gets the
-//! last published state rather than the current one, because later batches are relative to it.
+//! Changes are published in batches. The first batch goes out at once, and later batches at most once per
+//! [`BATCH_INTERVAL_MS`]. For each participant name, a batch holds the difference between the last published state and
+//! the current state. Several changes of a participant collapse into one change. A participant that joined and left
+//! between two batches is omitted. A new watcher starts from the last published state, not the current state, because
+//! the next batch describes the changes since the last published state.
 //!
-//! Invariants: a name has one holder, a session has one participant, and lookups never return an expired participant.
-//! Limits: [`MAX_PARTICIPANTS`], plus as many names whose departure is not yet published.
+//! Invariants:
+//!
+//! - At most one participant has a given name.
+//! - A session has at most one participant.
+//! - Lookups never return an expired participant.
+//!
+//! A room holds at most [`MAX_PARTICIPANTS`] participants. The room also remembers up to the same number of
+//! participants that left, until their departure is published.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -34,9 +41,9 @@ pub const BATCH_INTERVAL_MS: u64 = 100;
 pub struct Attached {
     pub name: ParticipantName,
     pub uid: ParticipantUid,
-    /// The `name` of the token that attached it.
+    /// The `name` claim of the token that attached this participant.
     pub identity: ParticipantName,
-    /// The session that attached it, if one did.
+    /// The session that attached this participant; `None` if a unary call attached the participant.
     pub session: Option<SessionId>,
     pub role: String,
     pub attributes: BTreeMap<String, String>,
@@ -82,7 +89,8 @@ pub struct AttachRequest {
     pub role: String,
     pub attributes: BTreeMap<String, String>,
     pub lease_ms: u64,
-    /// True to replace a participant of the same identity that holds the name.
+    /// True to take over `name` from a participant that is attached under it. Both participants must have the same
+    /// `identity`.
     pub replace: bool,
 }
 
@@ -121,16 +129,16 @@ pub enum ChangeKind {
 #[derive(Debug)]
 struct Entry {
     attached: Arc<Attached>,
-    /// Time of the next check whether this participant's lease has expired, as recorded in `checks`.
+    /// This participant's time in `checks`: when to check next whether its lease has expired.
     check_at: Timestamp,
 }
 
-/// The unpublished change of one participant name.
+/// A change to the participant with a given name that watchers have not been told about yet.
 #[derive(Debug)]
 struct UnpublishedChange {
-    /// The participant as last published under this name.
+    /// The participant that watchers last saw under this name.
     last_published: Option<Arc<Attached>>,
-    /// The reason why the last published participant left, and the session that caused it.
+    /// Set if the participant in `last_published` has left: the reason, and the session that caused the departure.
     left: Option<(ChangeKind, Option<SessionId>)>,
     /// The session that made the latest change.
     by: Option<SessionId>,
@@ -141,21 +149,22 @@ pub struct RoomPresence {
     by_name: BTreeMap<ParticipantName, Entry>,
     by_uid: HashMap<ParticipantUid, ParticipantName>,
     by_session: HashMap<SessionId, ParticipantName>,
-    /// Time of each lease's next expiry check. A renewal does not move the check. Instead, a check that finds the lease
-    /// renewed schedules a new check. Renewals therefore never touch this set, and a lease costs one check per lease
-    /// length.
+    /// Time of each lease's next expiry check. A renewal does not move the check, and so never has to update this set.
+    /// Instead, a check that finds the lease renewed schedules a new check. Each lease is checked about once per lease
+    /// duration.
     checks: BTreeSet<(Timestamp, ParticipantUid)>,
     unpublished: BTreeMap<ParticipantName, UnpublishedChange>,
-    /// Earliest time at which the next batch may be published.
+    /// Earliest time at which the next batch of presence changes may be published.
     quiet_until: Timestamp,
-    /// Sessions that lost a participant, and sessions that gained one, since the last `take_session_lease_changes`.
+    /// Sessions whose participant was removed (`departed`) or attached (`arrived`) since the last call of
+    /// `take_session_lease_changes`.
     departed: Vec<SessionId>,
     arrived: Vec<(SessionId, Arc<Lease>)>,
 }
 
 impl RoomPresence {
-    /// Attaches, updates or renews a participant. A new participant gets `fresh` as its uid. If the caller was attached
-    /// under another name, that participant is detached and a new one is created.
+    /// Attaches, updates or renews a participant. A new participant gets `fresh` as its uid. If the caller is already
+    /// attached under a different name, the caller's old participant is detached and a new participant is created.
     pub fn attach(
         &mut self,
         now: Timestamp,
@@ -193,7 +202,8 @@ impl RoomPresence {
         }
     }
 
-    /// Removes a participant. The caller must be its session, or present its identity and uid.
+    /// Removes a participant. The caller must either be the session that attached the participant, or supply the
+    /// participant's identity and uid.
     pub fn detach(
         &mut self,
         now: Timestamp,
@@ -240,7 +250,8 @@ impl RoomPresence {
         }
     }
 
-    /// Returns the changes to publish now; none if the last batch is too recent.
+    /// Returns the presence changes to publish now. Returns no changes if the previous batch was published less than
+    /// [`BATCH_INTERVAL_MS`] ago.
     pub fn changes(&mut self, now: Timestamp) -> Vec<Change> {
         if self.unpublished.is_empty() || now < self.quiet_until {
             return Vec::new();
@@ -263,16 +274,16 @@ impl RoomPresence {
         changes
     }
 
-    /// Returns the next time at which [`RoomPresence::expire`] or [`RoomPresence::changes`] has work, or at which this
-    /// state can be dropped.
+    /// Returns the next time at which this room needs attention: to check a lease ([`RoomPresence::expire`]), to
+    /// publish changes ([`RoomPresence::changes`]), or to be dropped because it is empty.
     pub fn next(&self) -> Option<Timestamp> {
         let telling = !self.unpublished.is_empty() || self.by_name.is_empty();
         let check = self.checks.first().map(|(at, _)| *at);
         telling.then_some(self.quiet_until).into_iter().chain(check).min()
     }
 
-    /// True if the room is empty, all changes are published and the batch interval has passed, so this state can be
-    /// dropped.
+    /// True if this room's presence state is no longer needed: the room has no participants, all changes are published,
+    /// and the batch interval has passed.
     pub fn can_be_dropped(&self, now: Timestamp) -> bool {
         self.by_name.is_empty() && self.unpublished.is_empty() && self.quiet_until <= now
     }
@@ -285,9 +296,11 @@ impl RoomPresence {
         entries.map(|(_, entry)| &entry.attached).filter(move |attached| !attached.lease.is_over(now))
     }
 
-    /// Returns the participants as watchers last saw them, in name order. Later batches of changes build on this state.
-    /// Unpublished changes that the `listener` session made itself are included, because it will never receive events
-    /// for them.
+    /// Returns the participants as watchers last saw them, in name order. The next batch describes the changes since
+    /// this state.
+    ///
+    /// The result also includes the unpublished changes that the `listener` session made. A session receives no events
+    /// for its own changes, so the session would otherwise never see them.
     pub fn last_published(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
         let names: BTreeSet<_> = self.by_name.keys().chain(self.unpublished.keys()).collect();
         names.into_iter().filter_map(move |name| {
@@ -311,7 +324,8 @@ impl RoomPresence {
         self.by_name(now, self.by_uid.get(&uid)?)
     }
 
-    /// Returns the sessions that lost a participant since the last call, and those that gained one, with its lease.
+    /// Returns two lists of changes since the last call: the sessions whose participant was removed, and the sessions
+    /// that attached a participant, each with the participant's lease.
     pub fn take_session_lease_changes(&mut self) -> (Vec<SessionId>, Vec<(SessionId, Arc<Lease>)>) {
         (std::mem::take(&mut self.departed), std::mem::take(&mut self.arrived))
     }
@@ -386,7 +400,8 @@ impl RoomPresence {
         self.drop_change_if_reverted(name);
     }
 
-    /// Records a name's last published state. Call before its holder changes.
+    /// Marks `name` as having an unpublished change, and remembers the participant that watchers last saw under `name`.
+    /// Call this before adding, changing or removing the participant.
     fn record_pending_change(&mut self, name: &ParticipantName, by: Option<SessionId>) {
         let last_published = || self.by_name.get(name).map(|entry| entry.attached.clone());
         self.unpublished
@@ -395,7 +410,8 @@ impl RoomPresence {
             .by = by;
     }
 
-    /// Drops a name's pending change if its state again equals the published one. Call after its holder changed.
+    /// Drops the unpublished change for `name` if the participant is again as watchers last saw it. Call this after
+    /// changing or removing the participant.
     fn drop_change_if_reverted(&mut self, name: &ParticipantName) {
         let Some(unpublished) = self.unpublished.get(name) else { return };
         let present = self.by_name.get(name).map(|entry| &entry.attached);

@@ -15,7 +15,7 @@ const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const ADA: SessionId = SessionId([1; 16]);
 const BOB: SessionId = SessionId([2; 16]);
 const LEASE_MS: u64 = 30_000;
-/// Time after which the lease has certainly expired: its length plus the renewal granularity.
+/// Time after which a lease has certainly expired: its length, plus the 100 ms by which every lease is extended.
 const OVER_MS: u64 = LEASE_MS + 100;
 
 fn claims(participant: &str) -> Claims {
@@ -131,7 +131,7 @@ fn empty_room_has_no_presence_deadline() {
     let first = presence.expire_leases_and_publish_changes(&hub).expect("a lease");
     assert_eq!(first, presence.time.stamp().plus_ms(OVER_MS));
     presence.session_left(ADA);
-    // The change is not published yet, because changes go out in at most ten batches per second.
+    // Ada's departure is not published yet, because the previous batch of changes went out less than 100 ms ago.
     let deadline = presence.expire_leases_and_publish_changes(&hub).expect("a change to be told");
     assert_eq!(deadline, presence.time.stamp().plus_ms(room::BATCH_INTERVAL_MS));
     clock.pass(room::BATCH_INTERVAL_MS);

@@ -26,7 +26,8 @@ use crate::queues::receive::Receive;
 
 /// Default number of unacknowledged deliveries that a consumer may hold.
 const DEFAULT_WINDOW: u32 = 64;
-/// Maximum nesting depth of a JSON body, because many parsers recurse once per level.
+/// Maximum nesting depth of an item's JSON body. Many JSON parsers recurse once per level, so a deeper body could
+/// overflow a consumer's stack.
 const MAX_JSON_DEPTH: usize = 128;
 
 /// Validates a send request and builds its operation. `now` reads the room's clock.
@@ -161,7 +162,8 @@ pub fn purge_items(room: RoomUid, queue: QueueName, request: &v1::PurgeItemsRequ
     }
 }
 
-/// Validates a receive request. `receiver` identifies the call, so that a retry gets the same deliveries.
+/// Validates a `ReceiveItems` request. `receiver` identifies the call and is stored with its leases, so that a retry of
+/// the call gets the same deliveries.
 pub fn receive_items(
     room: RoomUid,
     queue: QueueName,
@@ -205,8 +207,8 @@ pub fn receive_items(
     })
 }
 
-/// Validates a request for a delivery stream. If `name` is empty, `unnamed` supplies a consumer name unique to the
-/// stream.
+/// Validates a request for a stream of deliveries. If the client gave no consumer `name`, the callback `unnamed`
+/// supplies a name that is unique to the stream.
 pub fn consume(
     queue: QueueName,
     create: bool,
@@ -223,12 +225,12 @@ pub fn consume(
     Ok(Consume { queue, create, consumer: consumer(name, unnamed)?, window, lease_ms: lease(asked_lease)?, stream })
 }
 
-/// Converts a name error so that it reports the request's field rather than the kind of name.
+/// Converts a name error into an API error that points to the request field `field`, for example `consumer`.
 fn name_invalid(field: &'static str, error: NameError) -> Fault {
     Fault::name_invalid(&NameError { field, ..error })
 }
 
-/// Returns a valid consumer name; calls `unnamed` if the request names none.
+/// Validates a consumer name. If the name is empty, returns the default name that `unnamed` supplies.
 pub fn consumer(name: &str, unnamed: impl FnOnce() -> String) -> Result<String, Fault> {
     if name.is_empty() {
         return Ok(unnamed());

@@ -1,4 +1,5 @@
-//! Checks whether a consumer could lease items from a queue, to avoid proposing a command that returns nothing.
+//! Checks whether a consumer could lease items from a queue now. The leader checks this first, to avoid writing a log
+//! entry that leases nothing.
 
 use conclave_room::read;
 use conclave_room::{QueueState, QueueView, Refusal};
@@ -22,12 +23,13 @@ pub struct LeaseCandidate {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Availability {
-    /// Items may be available. Also used for a missing queue, which the lease command creates or reports.
+    /// Items may be available. A queue that does not exist also gives this value, so that the caller proposes a lease
+    /// command. That command creates the queue or fails with "not found".
     Some {
         ready: u64,
     },
     Nothing,
-    /// Only suspects (items that may crash a consumer) are ready, and this consumer may not receive them now.
+    /// The only ready items are suspected of crashing their consumer, and this consumer may not receive such items now.
     OnlySuspects,
     /// The consumer holds its maximum number of deliveries.
     ConsumerIsFull,
@@ -71,8 +73,8 @@ impl LeaseCandidate {
         read::may_receive_suspect(&tables, group, self.room, &self.queue, &self.consumer, is_stream).map_err(broken)
     }
 
-    /// Fails if the room was deleted. A receiver must check this before it waits, because nothing would ever wake it in
-    /// a deleted room.
+    /// Fails if the room was deleted. A consumer must check this before it waits for items, because nothing wakes a
+    /// consumer that starts to wait after the deletion.
     pub fn check_room_exists(&self, shard: &Shard) -> Result<(), Fault> {
         let revision = read::revision(&shard.tables(), shard.group_id(), self.room).map_err(broken)?;
         revision.map(drop).ok_or_else(|| refused(Refusal::RoomNotFound))

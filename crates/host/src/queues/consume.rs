@@ -1,17 +1,19 @@
-//! Streams a queue's deliveries to a consumer, so that it does not have to poll.
+//! Streams a queue's deliveries to a consumer, so that the consumer does not have to poll.
 //!
-//! Flow control is the consumer's window: the number of deliveries that it may hold at once. The replicated state
-//! machine tracks those deliveries and enforces the window. Flow control therefore survives a leader change, and each
-//! ack or nack frees a slot without an extra frame. A consumer that reconnects under the same name ends its previous
-//! stream. It first receives the deliveries that it still holds, with the same attempt numbers. Deliveries of a
-//! [crashed client](crate::queues::stream_events) go back to the queue instead.
+//! The consumer's window limits the flow: the window is the number of unacknowledged deliveries that the consumer may
+//! hold. The replicated state machine tracks the held deliveries and enforces the window, so flow control survives a
+//! leader change. Each ack or nack makes room for another delivery; the client sends no separate flow-control frame.
 //!
-//! Consumers are served round-robin: each leases its share of the ready items, then moves to the end of the wait list.
-//! A consumer that received a suspect (an item that may crash its consumer) receives nothing else until it acks or
-//! nacks that item.
+//! When a consumer reconnects under the same name, the new stream ends the previous stream. The new stream first
+//! resends the deliveries that the consumer still holds, with the same attempt numbers. The deliveries of a [crashed
+//! client](crate::queues::stream_events) are not resent; their items go back to the queue.
 //!
-//! At most two batches are buffered for sending, each of at most 704 KiB or one item. Their deliveries are already
-//! leased and count toward the window.
+//! Consumers are served round-robin: each consumer leases its share of the ready items, then moves to the end of the
+//! wait list. An item that is suspected of crashing its consumer is delivered alone. The consumer receives nothing else
+//! until it acks or nacks the suspected item.
+//!
+//! A stream buffers at most two batches of deliveries for sending. A batch holds at most 704 KiB, or a single larger
+//! item. Buffered deliveries are already leased and count toward the window.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -47,7 +49,8 @@ pub const MAX_WINDOW: u32 = 1_000;
 const ELEMENTS: usize = 2;
 /// Maximum number of items that a consumer leases at once, before the next consumer gets its turn.
 const TURN_ITEMS: u32 = 64;
-/// Maximum deliveries and bytes per element when resending the deliveries that a consumer already holds.
+/// Limits on one batch of resent deliveries, as (deliveries, bytes). A new stream starts by resending the deliveries
+/// that its consumer already holds.
 const HELD_PAGE: (usize, usize) = (128, 512 << 10);
 
 /// Parameters of a delivery stream.
@@ -62,17 +65,18 @@ pub struct Consume {
     pub stream: ClientStream,
 }
 
-/// Identity of a delivery stream on the client's side.
+/// Identifies a client's stream of deliveries, also after the stream moves to another connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientStream {
     /// Unique name that the gateway or session gave the stream.
     pub name: String,
-    /// True if the client had this stream before, on another connection.
+    /// True if the client continues a stream that it started on another connection; false for a new stream.
     pub is_resumed: bool,
 }
 
-/// Returns the default name of an unnamed consumer. It contains a slash, so it cannot collide with a name chosen by a
-/// client. `stream` distinguishes a participant's consumers and stays the same across hosts.
+/// Returns the name for a consumer whose client chose none: `participant/stream`. Clients cannot choose names with a
+/// slash, so the default name never collides with a chosen name. `stream` tells the consumers of one participant apart,
+/// and stays the same when the stream moves to another host.
 pub fn default_consumer_name(participant: &ParticipantName, stream: &str) -> String {
     format!("{participant}/{stream}")
 }
@@ -91,14 +95,16 @@ pub struct Deliveries {
     leading: Arc<LeaderState>,
 }
 
-/// Number of deliveries that the consumer may hold. The client can raise it by sending credit.
+/// Number of unacknowledged deliveries that the consumer may hold. The client can raise the number while the stream is
+/// open.
 struct Window {
     size: AtomicU32,
     grown: Notify,
 }
 
 impl Deliveries {
-    /// Starts consuming. `wake` is notified whenever an element may be ready.
+    /// Starts a task that leases items for the consumer. The task notifies `wake` whenever `next` may have something to
+    /// return.
     pub fn begin(at: FeedContext, asked: Consume, wake: Arc<Notify>) -> Self {
         let (sender, elements) = mpsc::channel(ELEMENTS);
         let window = Arc::new(Window { size: AtomicU32::new(asked.window), grown: Notify::new() });
@@ -132,14 +138,15 @@ impl Deliveries {
     }
 
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
-        // Buffered elements are discarded: their deliveries now belong to the newer stream.
+        // If a newer stream of this consumer has taken over, do not return the buffered deliveries. The newer stream
+        // resends them.
         if self.superseded.is_cancelled() {
             return Err(superseded(&self.id.name));
         }
         self.elements.try_recv().ok().transpose()
     }
 
-    /// Increases the consumer's window by `by` deliveries.
+    /// Lets the consumer hold `by` more unacknowledged deliveries, up to [`MAX_WINDOW`].
     pub fn widen(&self, by: u32) {
         let grown = |size: u32| Some(size.saturating_add(by).min(MAX_WINDOW));
         let _ = self.window.size.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown);
@@ -154,7 +161,8 @@ impl Drop for Deliveries {
     }
 }
 
-/// Returns one consumer's fair share of `ready` items among `waiting` consumers, including itself.
+/// Returns how many of the `ready` items one consumer may lease, so that all `waiting` consumers get an equal share.
+/// `waiting` includes this consumer.
 fn share(ready: u64, waiting: usize) -> u32 {
     let share = ready.div_ceil((waiting as u64).max(1));
     u32::try_from(share).unwrap_or(TURN_ITEMS).clamp(1, TURN_ITEMS)
@@ -192,8 +200,8 @@ impl Consumer {
     async fn run(self) {
         tokio::select! {
             biased;
-            // A newer stream has taken over. Only wake the reader of this stream: `Deliveries::next` reports the error
-            // itself.
+            // A newer stream of this consumer has taken over. Wake this stream's reader, which gets the `Superseded`
+            // error from `Deliveries::next`.
             () = self.registration.superseded.cancelled() => self.out.wake.notify_one(),
             ended = self.consume() => if let Err(fault) = ended {
                 self.out.send(Err(fault)).await;
@@ -203,11 +211,11 @@ impl Consumer {
 
     async fn consume(&self) -> Result<(), Fault> {
         let _alone = self.registration.alone().await;
-        // First propose a lease of zero items, for two reasons:
+        // First propose a command that leases zero items, for two reasons:
         //
-        // - It creates the queue if needed. If the queue is missing later, it must have been deleted.
-        // - It is applied after any lease that this consumer's previous stream still had in flight. `resend_held_deliveries`
-        //   therefore finds the deliveries of that lease too.
+        // - The command creates the queue if needed. A queue that is missing later must have been deleted.
+        // - The consumer's previous stream may still have a lease command in flight. This command is applied after that
+        //   one, so `resend_held_deliveries` below finds every delivery of the previous stream.
         self.lease(0, self.taker().window, self.asked.create).await?;
         stream_events::record_stream_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed)
             .await?;
@@ -235,15 +243,16 @@ impl Consumer {
                     }
                     if let Some(ms @ 1..) = isolation_ms {
                         self.wait_until_no_delivery_is_held(ms).await?;
-                        // Rejoin the wait list and check the queue at once, without waiting for a wake-up. The waiters
-                        // ahead may still hold deliveries, and then cannot take suspects (items that may crash a
-                        // consumer).
+                        // Rejoin the wait list and check the queue at once, without waiting for a wake-up. A stream
+                        // gets an item that is suspected of crashing consumers only while its consumer holds no
+                        // deliveries. The waiters ahead may still hold deliveries, so this consumer may be the only one
+                        // that can take such an item.
                         place = join();
                         continue;
                     }
                     place = join();
-                    // Wait until the consumers ahead in the list have had their turn. Skip the wait if there are none,
-                    // or if enough items are ready for each consumer to lease the maximum.
+                    // Wait until the consumers ahead in the wait list have had their turn. Skip the wait if no consumer
+                    // is ahead, or if the queue has `TURN_ITEMS` ready items for every consumer.
                     if share < TURN_ITEMS && !place.is_alone {
                         tokio::select! {
                             biased;

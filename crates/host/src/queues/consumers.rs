@@ -1,5 +1,5 @@
-//! Tracks the leader's open delivery streams, one per consumer. A newer stream ends the previous one, so that two
-//! streams never get the same deliveries.
+//! Tracks the leader's open delivery streams, one per consumer. A consumer's new stream ends its previous stream, so
+//! that two streams never get the same deliveries.
 //!
 //! ```text
 //! begun ──previous stream stops leasing──► exclusive ──► closed, or superseded by a newer stream
@@ -42,8 +42,8 @@ struct Open {
     taking: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Registration of a consumer's stream. A newer stream of the consumer waits until the guard from
-/// [`StreamRegistration::alone`] is dropped, not until this registration is.
+/// Marks a stream as a consumer's current stream. The registration alone does not block a newer stream of the consumer.
+/// Only the guard from [`StreamRegistration::alone`] blocks the newer stream.
 #[derive(Debug)]
 pub struct StreamRegistration {
     consumers: Arc<Consumers>,
@@ -60,8 +60,9 @@ impl Consumers {
         self.register(&mut self.open.lock(), id, stream)
     }
 
-    /// Ends the stream of a disconnected client and returns a registration in its place. While the caller holds that
-    /// registration's `alone` guard, a newer stream of the consumer waits. Returns `None` if the consumer already has a newer stream.
+    /// Ends the stream of a disconnected client, and registers a placeholder stream for the same consumer. By holding
+    /// the placeholder's `alone` guard, the caller can make any new stream of the consumer wait. Returns `None` if the
+    /// consumer already has a newer stream.
     pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<StreamRegistration> {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);
@@ -90,7 +91,8 @@ impl Consumers {
 }
 
 impl StreamRegistration {
-    /// Waits until the previous stream has stopped leasing. This stream may lease while it holds the returned guard.
+    /// Waits until the consumer's previous stream has stopped leasing items. This stream may lease items while it holds
+    /// the returned guard.
     pub async fn alone(&self) -> OwnedMutexGuard<()> {
         self.taking.clone().lock_owned().await
     }

@@ -1,8 +1,8 @@
 //! Counts queue activity on a shard's leader, for metrics.
 //!
-//! Counts are per shard, because the number of rooms and queues is unbounded. They are derived from commands, their
-//! outcomes, and the expiries that an entry reports. A retried command that is answered from its stored result is
-//! counted again.
+//! The counts are kept per shard, not per queue, because the number of rooms and queues is unbounded. The counts come
+//! from the applied commands, their outcomes, and the expiries that occur while a log entry is applied. A retry of a
+//! command is counted a second time, even if the retry only returns the first attempt's stored result.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -21,7 +21,8 @@ pub struct Tally {
     pub ended: Endings,
 }
 
-/// The kind of queue operation in a command, kept until its outcome can be counted.
+/// The kind of queue operation that a command performs. Applying a command consumes it, so the state machine notes the
+/// kind first, to count the command's outcome afterwards.
 #[derive(Debug, Clone, Copy)]
 pub enum QueueAction {
     Send {
@@ -37,7 +38,8 @@ pub enum QueueAction {
 }
 
 impl QueueAction {
-    /// Classifies an operation. The result applies to each of its outcomes.
+    /// Returns the kind of a queue operation. If the operation has several outcomes, the same kind describes each
+    /// outcome.
     pub fn of(operation: &Operation) -> Self {
         match operation {
             Operation::SendItems(SendItems { items, .. }) => QueueAction::Send { items: items.len() },
@@ -71,7 +73,7 @@ impl Tally {
         }
     }
 
-    /// Adds an entry's expired leases, expired items and dead-lettered items to the counts.
+    /// Adds the leases and items that expired, and the items that were dead-lettered, while one log entry was applied.
     pub fn count_expiries_and_dead_letters(&mut self, ended: Endings) {
         let Endings { leases, expiries, dead_lettered } = &mut self.ended;
         *leases += ended.leases;
@@ -84,7 +86,7 @@ fn done(results: &[DeliveryResult]) -> u64 {
     results.iter().filter(|result| **result == DeliveryResult::Done).count() as u64
 }
 
-/// Cumulative queue counts of one replica, over all terms in which it was leader.
+/// Totals of sent, delivered, acknowledged and other items, summed over all terms in which this replica was leader.
 #[derive(Debug, Default)]
 pub struct QueueCounts {
     sent: AtomicU64,
@@ -132,12 +134,13 @@ impl QueueCounts {
     }
 }
 
-/// Current numbers of receivers on the leader; all zero on a follower.
+/// Current numbers of waiting consumers and open delivery streams on a shard's leader. All are zero on a follower.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReceiverCounts {
-    /// Receivers in the wait list of a queue.
+    /// Receive calls and streams that wait for items in a queue's wait list.
     pub waiting: u64,
-    /// Receivers that wait outside the list, because they hold their maximum number of deliveries.
+    /// Receive calls and streams that wait because their consumer holds its maximum number of deliveries. They are not
+    /// counted in `waiting`.
     pub full: u64,
     /// Streams of deliveries that are open.
     pub streams: u64,
@@ -149,6 +152,6 @@ pub struct ShardQueueMetrics {
     pub shard: u32,
     pub tally: Tally,
     pub takers: ReceiverCounts,
-    /// Item counts by state; zero unless this replica is the leader.
+    /// Numbers of ready, leased, delayed and dead-lettered items; all zero unless this replica is the leader.
     pub backlog: Backlog,
 }

@@ -14,7 +14,7 @@ use crate::fields;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
-/// Bytes of items after which a page is full.
+/// Total size of the listed items at which a `ListItems` page is full.
 const PAGE_BYTES: usize = 512 << 10;
 /// Maximum number of consumers listed in a queue's statistics.
 const MAX_CONSUMERS: usize = 1_000;
@@ -129,7 +129,8 @@ pub async fn get_item(
     request: v1::GetItemRequest,
 ) -> Result<v1::GetItemResponse, Fault> {
     shard.wait_for_read_consistency(request.consistency).await?;
-    // Without a snapshot, the lookups could miss an item that changes its state between two of them.
+    // Read from a snapshot. Finding an item takes several lookups, and in the live store the item could change state
+    // between two lookups and be missed.
     let tables = shard.snapshot_tables();
     let number = request.item;
     let Some(view) = read::item(&tables, shard.group_id(), room, name, number).map_err(broken)? else {
@@ -150,7 +151,8 @@ fn token(position: &[u8]) -> String {
 }
 
 fn position(token: &str) -> Option<Vec<u8>> {
-    /// Size of the longest position that a page token can encode: an escaped group name followed by an item number.
+    /// Maximum size of the queue position in a page token. The longest position is the escaped name of an item group,
+    /// followed by an item number.
     const MAX_POSITION_BYTES: usize = 2 * 128 + 10;
     let digits: Vec<u8> =
         token.chars().map(|digit| digit.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;

@@ -1,8 +1,8 @@
-//! Receives items for a consumer: leases ready items, or waits for some.
+//! Serves a `ReceiveItems` call: leases ready items to the consumer, or waits until items are ready.
 //!
-//! A lease is a replicated command, so it survives the loss of this host. The wait exists only in the leader's memory,
-//! so the gateway retries a receive whose host is lost. The retry returns the deliveries of the first attempt, because
-//! each lease records the receive that took it.
+//! Leases are replicated, so they survive the loss of this host. A waiting call exists only in the leader's memory. If
+//! the host is lost, the gateway retries the call on the new leader. Each lease records the call that created it, so
+//! the retry returns any deliveries that the first attempt leased.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,11 +39,11 @@ pub struct Receive {
     pub again: bool,
     /// True for at-most-once delivery: items are removed as they are delivered.
     pub take: bool,
-    /// The consumer restarted and does not know its earlier deliveries.
+    /// True if the consumer's process restarted and no longer knows which deliveries it holds.
     pub restarted: bool,
 }
 
-/// Runs a receive. Returns deliveries, an empty response after the wait, or an error.
+/// Serves one `ReceiveItems` call. Returns no deliveries if no item becomes available within the request's wait time.
 pub async fn receive(
     shard: &Shard,
     leading: &Arc<LeaderState>,
@@ -67,11 +67,12 @@ pub async fn receive(
             }
             must_ask = false;
         }
-        // The queue exists at this point. If a later iteration finds it missing, it was deleted meanwhile, and this
-        // receive must not recreate it.
+        // The queue exists at this point. If the loop later finds the queue missing, the queue was deleted during the
+        // wait, and this call must not recreate it.
         request.create = false;
         if availability == Availability::ConsumerIsFull {
-            // Leave the wait list: a full consumer could only forward wake-ups to other consumers.
+            // Leave the wait list. A consumer at its delivery limit cannot take items, so it would only pass each
+            // wake-up on to the next consumer.
             drop(place);
             if !freed(shard, leading, &taker, until).await? {
                 let place = leading.waiters.join(request.room, &request.queue);
@@ -117,9 +118,9 @@ pub async fn freed(
     }
 }
 
-/// Finishes a receive whose wait has timed out. An empty response tells the client that no item was ready, which only
-/// the current leader can know. So this first confirms leadership, and then leases any items that became ready
-/// meanwhile.
+/// Finishes a receive call whose wait has timed out. An empty response claims that no item was ready, but a deposed
+/// leader may not know the newest items. This function therefore confirms leadership first, and then leases any items
+/// that became ready meanwhile.
 async fn empty(
     shard: &Shard,
     leading: &LeaderState,
@@ -138,10 +139,11 @@ async fn empty(
     response(leased, leading.time.stamp())
 }
 
-/// Decides, after items were leased, whether `place` wakes the next waiter when it is dropped: only if items remain.
+/// Checks whether items remain after this waiter leased some. If items remain, dropping `place` will wake the next
+/// waiter. If not, dropping `place` wakes no waiter.
 ///
-/// A needless wake-up could break the waiters' order. While the woken waiter is on its way to check the queue, a later
-/// waiter could take newly arrived items.
+/// A needless wake-up could break the first-come-first-served order. A woken waiter is out of the wait list until its
+/// task runs, and a later waiter could take newly sent items in that interval.
 pub fn update_wakeup_after_lease(
     shard: &Shard,
     taker: &LeaseCandidate,
@@ -194,7 +196,7 @@ async fn lease(leading: &LeaderState, request: &Receive) -> Result<(Vec<Delivere
     propose_lease(leading, request.participant.clone(), operation).await
 }
 
-/// Proposes a lease and returns its deliveries.
+/// Proposes a command that leases items, and returns the resulting deliveries and the room's revision.
 pub async fn propose_lease(
     leading: &LeaderState,
     participant: ParticipantName,

@@ -1,14 +1,15 @@
-//! Records when clients of delivery streams start, resume and disconnect.
+//! Records when the client of a delivery stream starts, resumes and disconnects.
 //!
-//! The state machine counts a client crash as a failed attempt of the client's deliveries. A change of host or gateway
-//! must not count as one. To a host both look like a broken connection, so it relies on two signals:
+//! When a client crashes, the state machine counts each delivery that the client held as a failed attempt. A client
+//! that only moves to another host or gateway must not get failed attempts. A host sees a broken connection in both
+//! cases. The host tells the cases apart as follows:
 //!
-//! - The gateway of a `ConsumeItems` stream reports when the client has disconnected.
-//! - The end of a session stream is recorded as a disconnect. A client that is still alive resumes the session, which
-//!   cancels that record.
+//! - For a `ConsumeItems` stream, the gateway tells the host when the client itself has disconnected.
+//! - For a session, the host records every end of the session's stream as a disconnect. A client that is still alive
+//!   resumes the session, which cancels the recorded disconnect.
 //!
-//! If the gateway stops together with the client, the crash is not reported. The next client then receives the
-//! deliveries again with the same attempt numbers.
+//! If the gateway stops together with the client, the host never learns of the crash. The consumer's next client
+//! receives the same deliveries again, with unchanged attempt numbers.
 
 use conclave_room::operation::RecordStreamEvent;
 use conclave_room::{Command, Operation, Origin, Outcome, StreamEvent, read};
@@ -20,11 +21,11 @@ use crate::queues::consumers::ConsumerId;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
 
-/// Lowest feature level at which all hosts can apply stream events.
+/// Lowest feature level at which all hosts understand the `RecordStreamEvent` command.
 const LEVEL: FeatureLevel = FeatureLevel(2);
 
-/// Records that a client started or resumed a stream. If the consumer's previous client crashed, returns only after
-/// each of its deliveries is recorded as a failed attempt.
+/// Records that a client started or resumed a stream. If the consumer's previous client crashed, this function returns
+/// only after each delivery that the crashed client held is recorded as a failed attempt.
 pub async fn record_stream_start(
     shard: &Shard,
     leading: &LeaderState,
@@ -58,7 +59,7 @@ pub async fn record_disconnect(
     Ok(())
 }
 
-/// Records that a consumer that uses unary receives, rather than a delivery stream, has restarted.
+/// Records the restart of a consumer that uses `ReceiveItems` calls instead of a delivery stream.
 pub async fn record_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerId) -> Result<(), Fault> {
     if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         record(leading, id, StreamEvent::Disconnected).await?;
@@ -71,8 +72,9 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
     Ok(held.map_err(broken)? > 0)
 }
 
-/// Proposes the stream event. Returns true if it must be proposed again, because the consumer holds more leases than
-/// one command can end.
+/// Proposes a command that records the stream's start, resumption or disconnect. One command can end only a limited
+/// number of the consumer's leases. Returns true if leases remain, in which case the caller must propose the command
+/// again.
 async fn record(leading: &LeaderState, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };

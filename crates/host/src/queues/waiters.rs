@@ -1,15 +1,16 @@
-//! Keeps a FIFO wait list of receivers for each queue. Consumers at their delivery limit wait separately, until they
-//! hold fewer deliveries.
+//! Keeps a FIFO wait list for each queue. A waiter is a receive call or a delivery stream that waits for items. A
+//! consumer that holds its maximum number of deliveries waits outside the list, until it holds fewer.
 //!
-//! The lists exist only in the leader's memory; after a leader change the gateway retries the receive. A waiter joins
-//! the list before it checks the queue, so a send between check and wait is not missed. A wake-up is only a hint: the
-//! woken waiter leases items, and wakes the next waiter if more are ready.
+//! The wait lists exist only in the leader's memory. After a leader change, the gateway retries the receive call. A
+//! waiter joins the list before it checks the queue, so an item that is sent just after the check still causes a
+//! wake-up. A wake-up does not hand over an item. The woken waiter tries to lease items, and wakes the next waiter if
+//! more items are ready.
 //!
 //! Invariants:
 //!
-//! - A wake-up is never lost. A waiter that leaves before it has found the queue empty wakes the next waiter. This
-//!   happens, for example, when its client disconnects.
-//! - A waiter that is woken and finds nothing keeps its position.
+//! - A wake-up is never lost. If a waiter leaves before it has found the queue empty, for example because its client
+//!   disconnects, the waiter wakes the next waiter.
+//! - A waiter that is woken and finds no item keeps its position in the list.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::Pin;
@@ -21,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, oneshot};
 
-/// A queue's waiters by ticket number; the lowest ticket arrived first.
+/// A queue's waiters, keyed by a ticket number that increases in order of arrival.
 type Waiting = BTreeMap<u64, oneshot::Sender<()>>;
 
 #[derive(Debug, Default)]
@@ -51,7 +52,8 @@ impl Waiters {
         WaitListEntry { waiters: self, room, queue: queue.clone(), ticket, woken, is_alone, holds_wake: true }
     }
 
-    /// Inserts a ticket into the wait list. Returns its wake-up channel, and whether the list was empty.
+    /// Inserts a waiter into the wait list at the position `ticket`. Returns the waiter's wake-up channel, and whether
+    /// the list was empty before.
     fn register(&self, room: RoomUid, queue: &QueueName, ticket: u64) -> (oneshot::Receiver<()>, bool) {
         let (wake, woken) = oneshot::channel();
         let mut queues = self.queues.lock();
@@ -76,13 +78,14 @@ impl Waiters {
         self.queues.lock().get(&(room, queue.clone())).map_or(0, BTreeMap::len)
     }
 
-    /// Returns the number of waiters in all wait lists, and the number that wait at their delivery limit.
+    /// Returns two counts over all queues: the waiters in wait lists, and the waiters whose consumer holds its maximum
+    /// number of deliveries.
     pub fn counts(&self) -> (u64, u64) {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         (of(&self.counts.places), of(&self.counts.full))
     }
 
-    /// Registers for a notification when the consumer holds fewer deliveries.
+    /// Subscribes to a notification that is sent when one of the consumer's deliveries ends, for example by an ack.
     pub fn watch_for_free_delivery_slot(
         &self,
         room: RoomUid,
@@ -100,7 +103,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes all receives of a consumer that now holds fewer deliveries.
+    /// Wakes the calls and streams that wait for this consumer to hold fewer deliveries. Called after one of the
+    /// consumer's deliveries ended.
     pub fn wake_consumer(&self, room: RoomUid, queue: QueueName, consumer: String) {
         let full = self.full.lock();
         if !full.is_empty()
@@ -115,7 +119,7 @@ impl Waiters {
         self.wake_from(room, queue, 0);
     }
 
-    /// Wakes the first waiter whose ticket, its number in order of arrival, is `lowest` or higher.
+    /// Wakes the first waiter whose ticket is `lowest` or higher. Tickets number the waiters in order of arrival.
     fn wake_from(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
@@ -130,8 +134,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes the consumers of a queue that wait because they hold their maximum number of deliveries. Called after that
-    /// limit was raised.
+    /// Wakes the queue's consumers that wait because they hold their maximum number of deliveries. Called after the
+    /// queue's limit on deliveries per consumer was raised.
     pub fn wake_consumers_at_limit(&self, room: RoomUid, queue: &QueueName) {
         self.wake_consumers_at_limit_in(|of, name| of == room && name == queue);
     }
@@ -166,7 +170,8 @@ impl Waiters {
     }
 }
 
-/// A wait for a consumer to drop below its delivery limit. Notifications after its creation are not missed.
+/// Waits for a consumer to drop below its delivery limit. A notification that is sent after this value was created
+/// counts even if `freed` is called later.
 pub struct FreeDeliverySlotWait<'a> {
     waiters: &'a Waiters,
     id: ConsumerId,
@@ -187,14 +192,15 @@ impl Drop for FreeDeliverySlotWait<'_> {
         self.waiters.counts.full.fetch_sub(1, Ordering::Relaxed);
         (self.freed, self.notify) = (None, None);
         let mut full = self.waiters.full.lock();
-        // The consumer's last waiter removes the map entry.
+        // Remove the consumer's entry from the map if no other call or stream waits on the entry.
         if full.get(&self.id).is_some_and(|notify| Arc::strong_count(notify) == 1) {
             full.remove(&self.id);
         }
     }
 }
 
-/// A waiter's entry in a wait list. Dropping it leaves the list, and wakes the next waiter if items may still be ready.
+/// A waiter's entry in a wait list. Dropping the entry removes the waiter from the list, and wakes the next waiter if
+/// items may still be ready.
 #[derive(Debug)]
 pub struct WaitListEntry<'a> {
     waiters: &'a Waiters,
@@ -202,26 +208,26 @@ pub struct WaitListEntry<'a> {
     queue: QueueName,
     ticket: u64,
     woken: oneshot::Receiver<()>,
-    /// True if the list was empty when this waiter joined. If false, the waiter need not check the queue until it is
-    /// woken. Any ready items will be found by an earlier waiter, which has already been woken or has not checked the
-    /// queue yet.
+    /// True if the wait list was empty when this waiter joined. If the list was not empty, this waiter need not check
+    /// the queue until it is woken. If items are ready, an earlier waiter is already about to check the queue and will
+    /// find them.
     pub is_alone: bool,
-    /// True if dropping this entry must wake the next waiter. That is the case if ready items remain, or if this waiter
-    /// has not checked the queue since it joined or was last woken.
+    /// True if dropping this entry must wake the next waiter. Set if ready items remain. Also set while this waiter has
+    /// not checked the queue since it joined or was last woken.
     holds_wake: bool,
 }
 
 impl WaitListEntry<'_> {
     /// Waits for a wake-up, then rejoins the list at the same position. Cancel-safe: no wake-up is lost.
     pub async fn woken(&mut self) {
-        // Ignore the error. The channel's sender stays in the wait list until it is used, so it should never just be
-        // dropped. If it were, this waiter would only check the queue once more.
+        // An error would mean that the channel's sender was dropped without sending, which should never happen. Treat
+        // the error as a wake-up, which only makes this waiter check the queue once more.
         let _ = (&mut self.woken).await;
         self.holds_wake = true;
         (self.woken, _) = self.waiters.register(self.room, &self.queue, self.ticket);
     }
 
-    /// Records that this waiter found the queue empty. It then has no wake-up to pass on to the next waiter.
+    /// Records that this waiter found the queue empty, so that dropping this entry does not wake the next waiter.
     pub fn mark_queue_empty(&mut self) {
         self.holds_wake = false;
     }
@@ -242,8 +248,9 @@ impl WaitListEntry<'_> {
 
 impl Drop for WaitListEntry<'_> {
     fn drop(&mut self) {
-        // Close the wake-up channel first, so that no wake-up is lost. One that was already sent is found by `try_recv`
-        // below and passed on. One that is sent later fails, and goes to the next waiter instead.
+        // Close the wake-up channel first, so that no wake-up is lost. If a wake-up was sent before the close,
+        // `try_recv` below finds it and passes it on. If a wake-up is sent after the close, the send fails and the
+        // sender wakes the next waiter instead.
         self.woken.close();
         self.waiters.counts.places.fetch_sub(1, Ordering::Relaxed);
         self.waiters.leave(self.room, &self.queue, self.ticket);
@@ -406,7 +413,7 @@ mod tests {
         let mut second = waiters.join(room(), &queue());
         assert!(first.is_alone && !second.is_alone);
         assert!(!is_woken(&mut second));
-        // The first waiter leaves without checking the queue, as a full consumer does.
+        // The first waiter leaves without checking the queue, as a consumer at its delivery limit does.
         drop(first);
         assert!(is_woken(&mut second));
     }

@@ -1,9 +1,14 @@
 //! The clock with which a leader timestamps log entries.
 //!
-//! Leases and expiries depend on these timestamps, so one bad wall clock must not affect them. A new leader starts at
-//! its own wall clock, but within 1 s of the median of the voters' clocks, and never before the last applied timestamp.
-//! It then follows the monotonic clock. It also drifts toward the median, by at most a tenth of the elapsed time. A
-//! jump of the local wall clock alone never moves it.
+//! Leases and expiries depend on these timestamps, so one wrong wall clock must not affect the timestamps. The leader
+//! clock follows these rules:
+//!
+//! - A new leader starts from its own wall clock, clamped to within 1 s of the median of the voters' wall clocks.
+//! - The start time is never earlier than the timestamp of the last applied entry.
+//! - After the start, the leader clock advances with the monotonic clock.
+//! - The leader clock also drifts toward the voters' median, by at most a tenth of the elapsed time.
+//!
+//! A jump of the local wall clock alone never moves the leader clock.
 //!
 //! This module reads no clocks: the caller passes every reading.
 
@@ -12,16 +17,17 @@ use std::time::Duration;
 use conclave_types::Timestamp;
 
 /// Maximum distance between a new leader's first timestamp and the median of the voters' clocks. The API promises that
-/// leases are accurate to two seconds. One second is this tolerance, and the other allows for differences between
-/// correct clocks.
+/// leases are accurate to two seconds. This tolerance uses one of the two seconds; the remaining second covers normal
+/// differences between hosts' clocks.
 pub const MEDIAN_TOLERANCE: Duration = Duration::from_secs(1);
 
-/// A clock that is more than this behind the last applied timestamp is considered wrong. That timestamp can be trusted,
-/// because it was derived from the clocks of a majority. A leader's timestamps may run slightly ahead, but by far less
-/// than this value, so no correct clock is excluded.
+/// A wall clock that is more than this behind the last applied entry's timestamp counts as wrong. The entry's timestamp
+/// is a safe reference, because it was derived from the clocks of a majority. Entry timestamps can run slightly ahead
+/// of real time, but by far less than this value, so a correct clock never counts as wrong.
 const SURELY_BEHIND: Duration = Duration::from_secs(60);
 
-/// Limits how fast the clock is corrected toward the median: by at most the elapsed time divided by this.
+/// Limits the speed at which the clock is corrected toward the voters' median. A value of 10 allows a correction of 1 s
+/// per 10 s elapsed.
 const SLEW_DIVISOR: i64 = 10;
 
 #[derive(Debug)]
@@ -29,13 +35,13 @@ pub struct LeaderClock {
     /// The current timestamp. It is kept in microseconds, so that corrections of less than a millisecond are not
     /// rounded away.
     now_us: i64,
-    /// The monotonic reading that `now_us` belongs to.
+    /// Value of the monotonic clock when `now_us` was last updated.
     read_at: Duration,
 }
 
 impl LeaderClock {
-    /// Starts the clock of a new leader. `median` is the [`lower_median`] of the voters' wall clocks, including its
-    /// own.
+    /// Starts the clock of a new leader. `median` is the [`lower_median`] of all voters' wall clocks, including the
+    /// leader's.
     pub fn start(applied: Timestamp, wall: Timestamp, median: Timestamp, monotonic: Duration) -> Self {
         let tolerance = MEDIAN_TOLERANCE.as_millis() as u64;
         let bounded = wall.clamp(median.minus_ms(tolerance), median.plus_ms(tolerance));
@@ -43,8 +49,8 @@ impl LeaderClock {
         LeaderClock { now_us: base.0.saturating_mul(1_000).min(i64::MAX as u64) as i64, read_at: monotonic }
     }
 
-    /// Returns the timestamp to use when no other voter's clock is known. It advances by the elapsed monotonic time,
-    /// without correction toward a median.
+    /// Returns the timestamp for an entry proposed now, when no other voter's clock is known. The timestamp advances by
+    /// the elapsed monotonic time, with no correction.
     pub fn stamp_without_peer_clocks(&mut self, monotonic: Duration) -> Timestamp {
         self.advance(monotonic, |_| 0)
     }
@@ -67,10 +73,11 @@ impl LeaderClock {
     }
 }
 
-/// Returns the lower median of the voters' clocks, so that a minority of fast clocks cannot pull it forward.
+/// Returns the median of the voters' clocks. With an even number of clocks, takes the earlier of the two middle values,
+/// so that the result is ahead only if a majority of the clocks is ahead.
 ///
-/// Clocks that are far behind `applied`, the last applied timestamp, are ignored unless all clocks are. Without this
-/// rule, a clock that is hours behind would be the lower median of a group of two hosts.
+/// Ignores a clock that is far behind `applied`, the timestamp of the last applied entry. With two hosts, a clock that
+/// is hours behind would otherwise decide the result. If all clocks are far behind, none is ignored.
 pub fn lower_median(applied: Timestamp, own: Timestamp, others: impl IntoIterator<Item = Timestamp>) -> Timestamp {
     let mut readings: Vec<Timestamp> = others.into_iter().chain([own]).collect();
     readings.sort_unstable();

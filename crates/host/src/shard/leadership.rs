@@ -1,8 +1,8 @@
-//! Holds the state that a shard has only on its leader: the proposer, the shard's time, waiting receives, session
-//! streams, presence, and the event hub.
+//! Holds the state that a shard has only on its leader: the proposer, the shard's clock, the consumers that wait for
+//! items, session streams, presence, and event listeners.
 //!
-//! All of it is in memory and is dropped when leadership ends. A new leader starts with empty state, and gateways
-//! resume their sessions on it.
+//! This state exists only in memory and is dropped when leadership ends. A new leader starts with empty state, and
+//! gateways resume their sessions on the new leader.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,12 +32,13 @@ use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::WriteThrottle;
 use crate::state::turns::Turns;
 
-/// Maximum number of deadlines that one `Advance` command handles, so that a burst does not block the shard.
+/// Maximum number of expired deadlines, such as ended leases, that one `Advance` command handles. The limit keeps many
+/// simultaneous expiries from blocking the shard.
 const ADVANCE_LIMIT: u32 = 512;
 
-/// Maximum number of open server streams per shard. Each costs a listener entry in the event hub and connection
-/// buffers. The limit on concurrent calls does not cover streams, because it counts a call only until its stream is
-/// open.
+/// Maximum number of open server streams per shard. Each stream costs connection buffers and an entry in the list of
+/// event listeners. Streams need their own limit, because the limit on concurrent calls stops counting a call once its
+/// stream is open.
 pub const MAX_STREAMS: usize = 8_192;
 
 pub struct LeaderState {
@@ -56,7 +57,7 @@ pub struct LeaderState {
     pub turns: Turns,
     /// Permits for server streams; see [`MAX_STREAMS`].
     pub server_streams: Arc<Semaphore>,
-    /// Cancelled when leadership ends: by the shard, or by the proposer when the group refuses an entry.
+    /// Cancelled when this leader state ends: the replica lost leadership, or Raft refused one of its entries.
     pub ended: CancellationToken,
 }
 
@@ -64,7 +65,7 @@ pub struct LeaderState {
 pub struct LeaderDependencies {
     pub time: ShardTime,
     pub level: ClusterFeatureLevel,
-    /// The earliest deadline in the shard's tables.
+    /// The shard's earliest stored deadline, for example the end of a lease.
     pub next_due: watch::Receiver<Option<Timestamp>>,
     pub instruments: Arc<HostInstruments>,
     pub write_throttle: Arc<WriteThrottle>,
@@ -112,8 +113,9 @@ impl LeaderState {
         ReceiverCounts { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
     }
 
-    /// Runs the effects of written entries, before their outcomes are returned. This runs on the apply thread, so
-    /// subscribers are only woken and do their work elsewhere.
+    /// Acts on the notifications (effects) that applied entries produced, for example by waking a queue's waiters.
+    /// Called after the entries are written and before their outcomes are returned. This function runs on the thread
+    /// that applies entries and must be quick, so it only wakes subscribers, which do their work in their own tasks.
     pub fn run(&self, effects: Vec<Effect>) {
         let mut changed = Vec::new();
         for effect in effects {
@@ -136,7 +138,7 @@ impl LeaderState {
                     self.presence.forget_room(room);
                     self.awareness.forget_room(room);
                 }
-                // The state machine handles these on every replica, leader or not.
+                // `ShardMachine::written` handles these two effects, because followers need them as well.
                 Effect::DocumentDropped { .. } | Effect::VersionDeleted { .. } => {}
             }
         }
@@ -144,7 +146,8 @@ impl LeaderState {
     }
 }
 
-/// Proposes `Advance` whenever the shard's earliest deadline is reached. An idle shard neither wakes nor writes.
+/// Proposes an `Advance` command, which handles expired deadlines, whenever the shard's earliest deadline is reached.
+/// On a shard without deadlines, this task never wakes and writes nothing.
 async fn run_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Option<Timestamp>>) {
     loop {
         let due = *next_due.borrow_and_update();

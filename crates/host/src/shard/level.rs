@@ -4,8 +4,9 @@ use conclave_cluster::TableWatch;
 use conclave_types::FeatureLevel;
 use conclave_types::limits::{MAX_UPDATE_BYTES, UPDATE_PART_BYTES};
 
-/// The cluster's feature level as this host knows it. The level never falls. This host may learn of a rise slightly
-/// later than others. That is safe: it keeps proposing commands of the older level, which all hosts still understand.
+/// The cluster's feature level as this host knows it. The level never decreases. This host may learn of an increase
+/// slightly later than other hosts. The delay is harmless: this host keeps proposing commands of the older level, which
+/// all hosts still understand.
 #[derive(Clone, Default)]
 pub struct ClusterFeatureLevel(Option<TableWatch>);
 
@@ -14,14 +15,18 @@ impl ClusterFeatureLevel {
         ClusterFeatureLevel(Some(table))
     }
 
-    /// Returns the current level; the latest one if there is no cluster, as in single-shard tests. If the cluster's
-    /// level is higher than this version supports, the host soon exits; until then it proposes at its own latest level.
+    /// Returns the feature level at which this host proposes commands. Without a cluster, as in single-shard tests,
+    /// returns the latest level.
+    ///
+    /// The result never exceeds the latest level that this binary supports. If the cluster's level is higher than that,
+    /// the host soon exits.
     pub fn now(&self) -> FeatureLevel {
         let Some(table) = &self.0 else { return FeatureLevel::LATEST };
         table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level.min(FeatureLevel::LATEST))
     }
 
-    /// Returns the maximum size of a document update. Hosts at the first feature level cannot read larger updates.
+    /// Returns the maximum size of a document update. The maximum is lower at the first feature level, because hosts at
+    /// that level cannot read large updates.
     pub fn max_update_bytes(&self) -> usize {
         if self.now() == FeatureLevel::FIRST { UPDATE_PART_BYTES } else { MAX_UPDATE_BYTES }
     }

@@ -1,8 +1,11 @@
-//! Drives the room state machine with a shard's committed entries.
+//! Applies a shard's committed log entries to the room state machine.
 //!
-//! One call of `apply` may cover several entries. Their writes reach the engine only afterwards, so each entry reads
-//! the writes of the earlier ones from the pending batch. Effects, the notifications that commands produce, are handled
-//! in `written`. A follower ignores them, except those about documents that its own compactor needs.
+//! One call of `apply` may cover several entries. Their writes reach the engine only after the call, so each entry
+//! reads the writes of earlier entries from the pending write batch.
+//!
+//! Commands also produce effects: notifications such as "this queue has ready items". `written` handles the effects
+//! once the write batch is in the engine. A follower handles only the effects about documents, which its document
+//! compactor needs.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -30,13 +33,13 @@ use crate::shard::tables::EngineTables;
 pub struct MachineSignals {
     /// The leader state, if this replica is the leader.
     pub leading: RwLock<Option<Arc<LeaderState>>>,
-    /// The earliest deadline in the shard's tables.
+    /// The shard's earliest stored deadline, for example the end of a lease.
     pub next_due: watch::Sender<Option<Timestamp>>,
     /// Pending work for the document compactor.
     pub marks: Marks,
-    /// Documents that await an automatic version.
+    /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,
-    /// Queue item counts from this replica's time as leader.
+    /// Totals of the queue items that this replica handled while it was leader.
     pub queues: QueueCounts,
     pub instruments: Arc<HostInstruments>,
 }
@@ -55,8 +58,9 @@ impl Default for MachineSignals {
 }
 
 impl MachineSignals {
-    /// Reads the shard's earliest deadline and notifies the timer if it changed. The read happens under the channel's
-    /// lock, so a concurrent caller cannot overwrite a newer deadline with an older one.
+    /// Reads the shard's earliest deadline, and notifies the leader's timer task if the deadline changed. The read
+    /// happens under the lock of the `next_due` channel, so a concurrent caller cannot overwrite the result with an
+    /// outdated deadline.
     pub fn publish_next_due(&self, group: GroupId, engine: &dyn Engine) {
         self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
             Ok(due) => std::mem::replace(present, due) != due,
@@ -72,17 +76,18 @@ pub struct ShardMachine {
     group: GroupId,
     engine: Arc<dyn Engine>,
     signals: Arc<MachineSignals>,
-    /// Effects of the last applied entries that have not run yet.
+    /// Notifications (effects) that the last applied entries produced, kept until `written` handles them.
     effects: Vec<Effect>,
     /// Item counts of the last applied entries, not yet added to the metrics.
     tally: Tally,
     /// The kind of queue operation of each command in the entry being applied. This is a field, not a local variable,
     /// only to reuse the allocation.
     actions: Vec<QueueAction>,
-    /// Cache of the records that the last batch of entries decoded. It never becomes outdated: this state machine
-    /// either makes each change to those records itself or is notified of it.
+    /// Cache of the records that were decoded while the previous batch of entries was applied. The cache never becomes
+    /// outdated: only this state machine changes those records, and `replaced` clears the cache when the whole state is
+    /// replaced.
     warm: Warm,
-    /// True if the last applied entries changed the index of deadlines.
+    /// True if the last applied entries added or removed a stored deadline, so the earliest deadline may have changed.
     due_changed: bool,
 }
 
@@ -170,8 +175,8 @@ impl StateMachine for ShardMachine {
     }
 }
 
-/// Implements a bug that tests inject on purpose: an ack of any delivery attempt of an item is treated as an ack of its
-/// current attempt.
+/// Implements a bug that tests inject on purpose: an ack for an earlier delivery attempt of an item is accepted as an
+/// ack for the current attempt.
 fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
     let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
         return Ok(());
@@ -204,7 +209,7 @@ mod tests {
     const GROUP: GroupId = GroupId(2);
     const ROOM: RoomUid = RoomUid { slot: Slot(7), number: RoomNumber(1) };
 
-    /// One replica, and the entries applied to it so far.
+    /// A replica with its own store and state machine. `index` is the log index of the last applied entry.
     struct Replica {
         engine: Arc<MemoryEngine>,
         machine: ShardMachine,
@@ -270,7 +275,8 @@ mod tests {
         assert_eq!(behind.send(), 1);
         behind.replace_state(&ahead.state());
         assert_eq!((ahead.send(), behind.send()), (4, 4));
-        // Compare only keys: timestamps here come from the log index, which differs between the two replicas.
+        // Compare only the keys. The values contain timestamps, and this test uses the log index as the timestamp,
+        // which differs between the two replicas.
         let items = |replica: &Replica| replica.state().keys().cloned().collect::<Vec<_>>();
         assert_eq!(items(&ahead), items(&behind));
     }

@@ -1,9 +1,11 @@
 //! Batches commands into log entries.
 //!
-//! A proposer serves one shard during one period of leadership, and its proposals are valid only in that term. Entries
-//! are submitted one after another, so commands reach the log in the order in which they were queued. Normally one
-//! entry is in flight; a second is started once enough commands are waiting. Commands that arrive during one round trip
-//! form the next entry. Only leases and acks may wait longer ([`anticipation`]).
+//! A proposer serves one shard during one period of leadership, and its proposals are valid only in that Raft term. The
+//! proposer submits entries one after another, so commands reach the log in the order in which they were queued.
+//!
+//! Normally one entry is in flight, and the commands that arrive during its round trip form the next entry. If enough
+//! commands are waiting, the proposer starts a second entry without waiting for the first. An entry that holds only
+//! queue leases and acks may be held back briefly, to share an entry with the next send ([`anticipation`]).
 
 mod anticipation;
 
@@ -29,18 +31,18 @@ use crate::shard::level::ClusterFeatureLevel;
 use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
-/// Maximum number of commands of one shard that are queued or in flight. A command with several outcomes counts once
-/// per outcome.
+/// Maximum number of commands of one shard that are queued or in flight. A command that combines several sends counts
+/// once per send. The value equals two log entries of maximum size; a longer queue would only add latency.
 ///
-/// At the limit, unary calls are rejected, and sessions stop reading frames. Sessions get capacity in the order in
-/// which they began to wait, so a session with many frames cannot starve a session with one. The value equals two log
-/// entries of maximum size; more would only add latency.
+/// At the limit, the host rejects unary calls and stops reading frames from sessions. Waiting sessions get free
+/// capacity first come, first served, so a session with many frames cannot starve a session with one frame.
 pub const MAX_QUEUED_COMMANDS: usize = 2_048;
 
 /// Reason why a proposed command has no outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProposalFailure {
-    /// The command was never appended, so it is safe to propose it elsewhere.
+    /// This replica is not the leader. The command never reached the log, so the caller can safely retry on the new
+    /// leader.
     #[error("this replica does not lead the shard")]
     NotLeader,
     /// The command may or may not be committed, now or later.
@@ -63,10 +65,10 @@ impl From<ProposalFailure> for Fault {
 
 struct Proposal {
     commands: Vec<Command>,
-    /// Number of outcomes that the commands will produce. The limits on queue and entry size count outcomes, not
-    /// commands.
+    /// Number of outcomes that the commands will produce: one per command, or one per send for a command that combines
+    /// several sends. The limits of the proposal queue and of a log entry count outcomes.
     outcomes: usize,
-    /// Permits for the slots in the proposal queue that the commands occupy until they are answered.
+    /// Semaphore permits that count these commands against [`MAX_QUEUED_COMMANDS`] until they are answered.
     room: OwnedSemaphorePermit,
     answer: oneshot::Sender<Result<Vec<Outcome>, ProposalFailure>>,
     passage: Passage,
@@ -84,10 +86,10 @@ impl Proposal {
     }
 }
 
-/// The pending outcomes of commands that were queued together, in their order.
+/// Channel that receives the outcomes of commands that were queued together, in the order of the commands.
 pub type Outcomes = oneshot::Receiver<Result<Vec<Outcome>, ProposalFailure>>;
 
-/// Queues commands. Clones share the queue.
+/// Handle for queueing commands for the shard's Raft log. Clones share one queue.
 #[derive(Clone)]
 pub struct Proposer {
     queue: mpsc::UnboundedSender<Proposal>,
@@ -103,8 +105,8 @@ impl Proposer {
         (Proposer { queue, room: room.clone(), write_throttle }, ProposerLoop { proposals, room })
     }
 
-    /// Queues commands for one entry, waiting for queue capacity. Cancel-safe: queues nothing if dropped. `passage`
-    /// holds the tracing state of traced commands.
+    /// Queues commands that must go into the same log entry. Waits while the proposal queue is full. Cancel-safe: if
+    /// the future is dropped, no command is queued. `passage` holds the tracing state of the commands that are traced.
     pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, ProposalFailure> {
         let outcomes = commands.iter().map(Command::outcomes).sum();
         let places = MAX_QUEUED_COMMANDS.min(outcomes) as u32;
@@ -112,8 +114,8 @@ impl Proposer {
         self.send(commands, outcomes, room, passage)
     }
 
-    /// Queues a client's command and waits for its outcome. The command is delayed while the store is behind with
-    /// flushes and compactions. Fails at once if the proposal queue is full.
+    /// Queues a client's command and waits for its outcome. Delays the command while RocksDB is behind with flushes and
+    /// compactions. If the proposal queue is full, fails instead of waiting.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let admitted = self.write_throttle.admit(estimated_command_bytes(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
@@ -126,14 +128,15 @@ impl Proposer {
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
-    /// Proposes like [`Proposer::propose`], but waits if the proposal queue is full instead of failing. Used for the
-    /// host's own commands and for commands that a session waits for.
+    /// Queues a command and waits for its outcome. Unlike [`Proposer::propose`], waits if the proposal queue is full,
+    /// and applies no write throttling. Used for the host's own commands and for commands that a session waits for.
     pub async fn propose_when_ready(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let mut outcomes = outcome_of(self.queue(vec![command], Passage::for_current_span()).await?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
-    /// Returns how long to stop reading from a session that has just queued `bytes`.
+    /// Returns how long the host should stop reading frames from a session that has just queued `bytes`. The pause
+    /// throttles the session while RocksDB is behind with flushes and compactions.
     pub fn pause_after(&self, bytes: usize) -> Duration {
         self.write_throttle.pause_after(bytes)
     }
@@ -152,8 +155,8 @@ impl Proposer {
     }
 }
 
-/// Waits for the outcomes of queued commands. If the proposal queue closed before the commands were proposed, they
-/// never reached the log.
+/// Waits for the outcomes of queued commands. Fails with `NotLeader` if the proposal queue closed first, because
+/// commands that were still queued never reached the log.
 pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, ProposalFailure> {
     outcomes.await.unwrap_or(Err(ProposalFailure::NotLeader))
 }
@@ -165,8 +168,8 @@ pub struct ProposerLoop {
 }
 
 impl ProposerLoop {
-    /// Proposes entries until leadership ends or the group refuses an entry, which ends it too. Commands still queued
-    /// then were never appended and fail with `NotLeader`.
+    /// Batches queued commands into log entries and proposes the entries. Stops when leadership ends or Raft refuses an
+    /// entry. Commands that are still queued at that point never reached the log, and fail with `NotLeader`.
     pub async fn run(
         mut self,
         group: Group,
@@ -214,8 +217,8 @@ impl ProposerLoop {
                         anticipation.send_arrived(Instant::now());
                     }
                 }
-                // `select!` evaluates the future of a disabled branch too, so create the timer only when this is
-                // polled.
+                // `select!` evaluates a branch's expression even if the branch is disabled. The `async` block avoids
+                // creating a timer in that case.
                 () = async { sleep_until(wait_until.unwrap_or_else(Instant::now)).await }, if wait_until.is_some() => {}
             }
         }
@@ -225,19 +228,19 @@ impl ProposerLoop {
         while self.proposals.recv().await.is_some() {}
         // Wait for the entries in flight. They complete or fail soon, because leadership has ended or is about to.
         while under_way.next().await.is_some() {}
-        // Tell the shard that this leader state has ended. It may not know yet, because Raft can refuse proposals
+        // Tell the shard that its leader state has ended. The shard may not know yet, because Raft can refuse proposals
         // without reporting a change of leadership.
         ended.cancel();
     }
 }
 
-/// The proposals collected for the next entry, up to its limits.
+/// The proposals collected for the next log entry, up to an entry's limits on commands and bytes.
 #[derive(Default)]
 struct Gathered {
     proposals: Vec<Proposal>,
     commands: usize,
     bytes: usize,
-    /// The first proposal that did not fit; it starts the following entry.
+    /// The first proposal that did not fit into this log entry. It becomes the first proposal of the following entry.
     next: Option<Proposal>,
 }
 
@@ -250,13 +253,13 @@ impl Gathered {
         self.next.is_some() || self.commands >= MAX_BATCH_COMMANDS || self.bytes >= MAX_BATCH_BYTES
     }
 
-    /// True if enough is collected to start a second entry while one is in flight.
+    /// True if enough commands or bytes are collected to start a second log entry while the first is still in flight.
     fn is_enough_for_second_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
 
-    /// True if the collected commands are few and are only leases and acks. Such an entry may wait for a send to join
-    /// it.
+    /// True if the next log entry is small and holds only queue leases and acks. The proposer may hold such an entry
+    /// back briefly, so that an expected send can share the entry.
     fn may_wait_for_send(&self) -> bool {
         !self.is_enough_for_second_entry()
             && !self.is_full()
@@ -281,7 +284,8 @@ impl Gathered {
     }
 }
 
-/// Submits one entry to the Raft group. If the group refuses it, fails all its proposals and returns `None`.
+/// Submits one log entry to the Raft group. If the group refuses the entry, fails all proposals in the entry and
+/// returns `None`.
 async fn begin(
     group: &Group,
     term: LeaderTerm,
@@ -304,7 +308,8 @@ async fn begin(
     loop {
         match group.begin(payload.clone(), Some(term)).await {
             Ok(proposed) => return Some(Entry { proposed, waiting, begun, _passage: passage }),
-            // Retry without limit, so that later commands cannot overtake this entry.
+            // Keep retrying. If this entry were given up, later commands could reach the log without the commands
+            // queued before them.
             Err(ProposeError::Overloaded) => tokio::time::sleep(OVERLOADED_PAUSE).await,
             Err(failure) => {
                 refuse(waiting, &failure);
@@ -324,8 +329,8 @@ struct Entry {
 }
 
 impl Entry {
-    /// Waits for the entry's outcomes and answers all its callers. Returns its latency, or `None` if leadership has
-    /// ended.
+    /// Waits until the log entry is applied, and sends the outcomes to the waiting callers. Returns the entry's
+    /// latency, or `None` if the entry failed because leadership ended.
     async fn end(self, instruments: &HostInstruments) -> Option<Duration> {
         match self.proposed.outcome().await {
             Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
@@ -352,8 +357,8 @@ impl Entry {
 fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     let failure = match failure {
         ProposeError::NotLeader { .. } => ProposalFailure::NotLeader,
-        // `Overloaded` is retried only while the entry is being submitted. If it is reported later, the outcome counts
-        // as unknown.
+        // `begin` retries on `Overloaded` while it submits an entry. An `Overloaded` error here came after the
+        // submission, so the entry may or may not be committed.
         ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => ProposalFailure::Unknown,
     };
     for waiting in waiting {
@@ -361,18 +366,19 @@ fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     }
 }
 
-/// Maximum number of a shard's entries in flight. With two, one entry's clients are answered while the other is being
-/// written to disk.
+/// Maximum number of a shard's log entries in flight. With two, the host answers the clients of one entry while it
+/// writes the next entry to disk.
 const ENTRIES_UNDER_WAY: usize = 2;
-/// Minimum number of commands for starting a second log entry while one is in flight. A small entry is not worth it,
-/// because it costs as many messages and syncs as a large one. Measured with sends of 128 bytes: a threshold of 64
-/// gives 5% more throughput than 128, and lowering it to 32 gains nothing.
+/// Minimum number of waiting commands for starting a second log entry while the first is in flight. A smaller second
+/// entry is not worth its cost, because every entry needs the same number of Raft messages and disk syncs. In a
+/// benchmark with 128-byte sends, a threshold of 64 gave 5% more throughput than 128, and 32 gave no further gain.
 const SECOND_ENTRY_COMMANDS: usize = 64;
 const SECOND_ENTRY_BYTES: usize = 32 << 10;
 /// Delay before retrying an entry that the group refused as overloaded.
 const OVERLOADED_PAUSE: Duration = Duration::from_millis(5);
 
-/// A caller that waits for `count` outcomes of an entry.
+/// A caller that waits for the outcomes of its commands in a log entry. `count` is the number of outcomes that belong
+/// to this caller.
 struct Waiting {
     count: usize,
     answer: oneshot::Sender<Result<Vec<Outcome>, ProposalFailure>>,

@@ -1,4 +1,5 @@
-//! Tracks the session streams attached to a shard's leader, so that each can be ended.
+//! Tracks the open stream of each session on a shard's leader. The leader ends a stream when the session opens a newer
+//! stream or the room is deleted.
 
 use std::collections::HashMap;
 
@@ -27,7 +28,8 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Adds a stream and ends any older stream of the same session. If a newer one exists, ends this stream at once.
+    /// Registers a session's stream and ends any older stream of the session. If the session already has a newer
+    /// stream, ends the given stream instead.
     pub fn join(
         &self,
         session: SessionId,
@@ -50,8 +52,8 @@ impl Streams {
         ended
     }
 
-    /// Removes a stream that ended by itself. Calls `left` only if it was the session's newest stream, because the end
-    /// of an older stream does not mean that the session left. No newer stream can join until `left` returns.
+    /// Unregisters a stream that ended by itself. Calls `left` only if the stream was the session's newest stream; if a
+    /// newer stream exists, the session is still present. No newer stream can register until `left` returns.
     pub fn leave(&self, session: SessionId, attachment: AttachmentNumber, left: impl FnOnce()) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment == attachment) {
@@ -60,7 +62,8 @@ impl Streams {
         }
     }
 
-    /// Ends the session's stream if its number is lower than `attachment`, the number of a newer stream.
+    /// Ends the session's registered stream if that stream is older than the stream numbered `attachment`. Each new
+    /// stream of a session gets a higher number.
     pub fn supersede(&self, session: SessionId, attachment: AttachmentNumber) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment < attachment)

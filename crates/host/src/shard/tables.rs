@@ -6,7 +6,7 @@ use bytes::Bytes;
 use conclave_room::{Pairs, TableError, TableReads};
 use conclave_storage::{EngineError, EngineView, Family, KeyRange};
 
-/// Adapts the state column family of an engine, or of a snapshot, to the room crate's table interface.
+/// Lets `conclave-room` read its tables from the `State` column family of the engine or of an engine snapshot.
 pub struct EngineTables<'a, V: EngineView + ?Sized>(pub &'a V);
 
 impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {
@@ -19,8 +19,8 @@ impl<V: EngineView + ?Sized> TableReads for EngineTables<'_, V> {
     }
 }
 
-/// A snapshot of the room tables. A read with several lookups needs one, because in the live store a log entry can be
-/// applied between two lookups.
+/// A snapshot of the room tables. A read with several lookups needs a snapshot to get a consistent result, because a
+/// log entry can change the live store between two lookups.
 pub struct SnapshotTables(pub Arc<dyn EngineView>);
 
 impl TableReads for SnapshotTables {

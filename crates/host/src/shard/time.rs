@@ -1,4 +1,5 @@
-//! Provides a shard's time on its leader, by feeding local and peer clock readings into the leader clock.
+//! Provides a shard's current time on its leader. Reads the local clock and the other voters' clocks, and passes the
+//! readings to the [`LeaderClock`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ pub trait VoterClocks: Send + Sync {
 pub struct ShardTime {
     clock: Arc<dyn Clock>,
     voters: Box<dyn VoterClocks>,
-    /// The last applied timestamp at the time this replica became leader.
+    /// Timestamp of the last entry that had been applied when this replica became leader.
     applied: Timestamp,
     leader: Mutex<LeaderClock>,
 }
@@ -29,14 +30,16 @@ impl ShardTime {
         ShardTime { clock, voters, applied, leader: Mutex::new(leader) }
     }
 
-    /// Reads this node's monotonic clock, which is cheaper than shard time but only suitable for intervals.
+    /// Reads this node's monotonic clock. The read is cheaper than [`ShardTime::stamp`], but the result is only useful
+    /// for measuring intervals.
     pub fn steady(&self) -> Duration {
         self.clock.monotonic()
     }
 
     /// Returns the shard's current time, which is also the timestamp for an entry proposed now.
     ///
-    /// If no peer clock is known, time follows the monotonic clock, never the wall clock, which may jump.
+    /// If no other voter's clock is known, the time advances with the monotonic clock only. The local wall clock is not
+    /// used in that case, because it may jump.
     pub fn stamp(&self) -> Timestamp {
         let others = self.voters.others();
         let monotonic = self.clock.monotonic();
@@ -49,8 +52,8 @@ impl ShardTime {
     }
 }
 
-/// Returns the distance of this node's wall clock from the voters' median, if it exceeds the tolerance for a new
-/// leader.
+/// Returns how far this node's wall clock is from the median of the voters' clocks, in milliseconds. Returns `None` if
+/// the distance is within [`MEDIAN_TOLERANCE`].
 pub fn clock_skew_beyond_tolerance_ms(applied: Timestamp, clock: &dyn Clock, voters: &dyn VoterClocks) -> Option<u64> {
     let wall = clock.wall();
     let median = lower_median(applied, wall, voters.others());
@@ -65,7 +68,7 @@ pub mod moved {
 
     use super::*;
 
-    /// Milliseconds since the start.
+    /// A test clock that moves only when the test advances it. Holds the milliseconds since its creation.
     #[derive(Default)]
     pub struct ManualClock(AtomicU64);
 

@@ -1,8 +1,8 @@
 //! Throttles client writes while the store is behind with flushes and compactions.
 //!
-//! A write is delayed in proportion to its size, and longer the further the store is behind. Heavy writers are slowed,
-//! small writes are barely affected, and the rate settles at what the store can sustain. The host's own commands,
-//! votes, heartbeats and entries from other hosts are not throttled.
+//! A write's delay is proportional to the write's size, and grows as the store falls further behind. Heavy writers are
+//! slowed, small writes are barely affected, and the write rate settles at what the store can sustain. The throttle
+//! does not apply to the host's own commands, Raft votes, heartbeats, or log entries from other hosts.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,15 +10,17 @@ use std::time::Duration;
 use conclave_storage::Engine;
 use conclave_telemetry::instruments::HostInstruments;
 
-/// Delay curve: a write of 64 KiB waits 1 ms at a store pressure of 0.1, 30 ms at 0.5 and one second at 1.
+/// Parameters of the write delay. Store pressure measures how far RocksDB is behind with flushes and compactions. A
+/// write of 64 KiB waits 1 ms at a pressure of 0.1, 30 ms at 0.5, and one second at 1.
 const WAIT_MS_PER_BYTE: f64 = 1.0 / 65_536.0;
 const STEEPNESS: f64 = 7.0;
-/// Maximum delay. A call that would wait longer is refused, and its client retries after the computed delay.
+/// Maximum time for which the host delays a write. If the computed delay is longer, the host refuses the call and tells
+/// the client to retry after the computed delay.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 /// Maximum retry delay suggested to the client of a refused call.
 const LONGEST_RETRY: Duration = Duration::from_secs(10);
 
-/// Delays client writes according to store pressure.
+/// Delays client writes while the store is behind with flushes and compactions.
 pub struct WriteThrottle {
     engine: Arc<dyn Engine>,
     instruments: Arc<HostInstruments>,
@@ -34,7 +36,8 @@ impl WriteThrottle {
         Arc::new(WriteThrottle { engine, instruments })
     }
 
-    /// Waits until a write of size `bytes` may be proposed, or refuses it.
+    /// Delays a write of size `bytes` as long as the store's load requires. Fails with [`Overloaded`] if the delay
+    /// would exceed the maximum.
     pub async fn admit(&self, bytes: usize) -> Result<(), Overloaded> {
         let wait = throttle_delay(bytes, self.engine.pressure());
         if wait > LONGEST_WAIT {
@@ -48,7 +51,8 @@ impl WriteThrottle {
         Ok(())
     }
 
-    /// Returns how long to stop reading from a session that has just sent `bytes`.
+    /// Returns how long the host should stop reading frames from a session that has just written `bytes`, so that the
+    /// store can catch up.
     pub fn pause_after(&self, bytes: usize) -> Duration {
         let pause = throttle_delay(bytes, self.engine.pressure()).min(LONGEST_WAIT);
         if !pause.is_zero() {

@@ -1,9 +1,14 @@
 //! Answers reads of a room's key-value state.
 //!
-//! Expiry is decided by the applied clock, never by the leader's own: a renewal with an earlier time stamp may still
-//! be on its way through the log, and the next leader's clock may be behind. So if a read finds an entry whose time is
-//! over on the leader's clock, it first commits the time ([`commit_current_time`]) and then reads again. An entry that
-//! one reader found absent is therefore absent for all later readers and conditions.
+//! A state entry counts as expired only when the timestamp of the last applied log entry (the applied clock) has passed
+//! its expiry time. The leader's own clock cannot decide expiry, for two reasons:
+//!
+//! - A renewal with an earlier timestamp may still be on its way through the log.
+//! - The next leader's clock may be behind, which would bring the entry back.
+//!
+//! A read may find an entry that has expired by the leader's clock but not yet by the applied clock. The leader first
+//! commits a log entry with its current time ([`commit_current_time`]), and then reads again. Once one reader has seen
+//! an entry as expired, all later reads and write conditions also see the entry as expired.
 
 use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;
@@ -18,7 +23,7 @@ use crate::shard::leadership::LeaderState;
 use crate::shard::tables::SnapshotTables;
 use crate::shard::{Shard, broken};
 
-/// Bytes of entries or changes at which a page is full.
+/// Total size of the listed state entries or changes at which a response page is full.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// A room whose shard this host leads.
@@ -30,20 +35,23 @@ pub struct RoomOnLeader<'a> {
     pub room_name: &'a RoomName,
 }
 
-/// Opens the room's state in a snapshot. Fails if the room was deleted.
+/// Opens the room's key-value state for reading from the snapshot `tables`. Fails if the room was deleted.
 pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<StateView<'a, SnapshotTables>, Fault> {
     let view = StateView::open(tables, at.shard.group_id(), at.room).map_err(broken)?;
     view.ok_or_else(|| faults::room_not_found(at.room_name))
 }
 
-/// Commits a log entry, which moves the applied clock to the leader's time.
+/// Commits a log entry with the leader's current time. Once the log entry is applied, state entries that expire by that
+/// time count as expired.
 async fn commit_current_time(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let command = Command { origin: Origin::Host, operation: Advance { limit: 1 }.into() };
-    // The client asked for a read, so it must not be told that the outcome of a write is unknown.
+    // Report every failure as "not leader". The client only asked for a read, so an "outcome unknown" error about this
+    // internal write would mislead the client.
     at.leading.proposer.propose_when_ready(command).await.map(drop).map_err(|_| at.shard.not_leader())
 }
 
-/// Makes sure that snapshots taken from now on lack all entries whose time is over.
+/// Commits a log entry with the leader's current time if any state entry may have expired by now. Snapshots that are
+/// taken afterwards omit the expired entries.
 pub async fn commit_time_if_entries_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let header = view(at, &at.shard.snapshot_tables())?.header().map_err(broken)?;
     if header.may_have_expired_entries_at(at.leading.time.stamp()) { commit_current_time(at).await } else { Ok(()) }
@@ -81,9 +89,9 @@ pub async fn get_entry(
     }
 }
 
-/// The position of a listing after one of its pages.
+/// Contents of the page token of `ListEntries`: where the previous page ended.
 struct ListToken {
-    /// The room's revision at which that page was read.
+    /// The room's revision when the previous page was read.
     revision: Revision,
     changed: bool,
     after: EntryKey,
@@ -147,15 +155,17 @@ pub async fn list_entries(
     })
 }
 
-/// Returns a revision that can replace `since` in the condition that nothing under `prefix` changed, without changing
-/// the result. Apply then has to read only the few changes after that revision.
+/// Speeds up the write condition "nothing under `prefix` changed after `since`". Scans the stored changes now, and
+/// returns a revision at or after `since` up to which nothing under `prefix` changed. The condition has the same result
+/// with the returned revision, but the state machine has far fewer changes to scan.
 pub async fn unchanged_up_to(at: RoomOnLeader<'_>, prefix: &KeyPrefix, since: Revision) -> Result<Revision, Fault> {
     let tables = at.shard.snapshot_tables();
     Ok(last_revision_without_change(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
 }
 
-/// Returns the revision before the first change under `prefix` after `since`, or the view's revision if there is no
-/// such change. Returns `None` if the view does not have all changes after `since`.
+/// Returns the highest revision up to which no key under `prefix` has changed since the revision `since`. If no such
+/// key changed at all, the result is the view's revision. Returns `None` if the view does not have all changes after
+/// `since`.
 async fn last_revision_without_change(
     view: &StateView<'_, SnapshotTables>,
     prefix: &KeyPrefix,
@@ -198,7 +208,7 @@ pub async fn list_changes(
         let field = if request.page_token.is_empty() { "after_revision" } else { "page_token" };
         return Err(Fault::revision_too_old(field, kept_after.0));
     }
-    // Skip the changes of other keys until one is found, so that only the last page can be empty.
+    // Keep reading until a change of a selected key is found, so that only the last page of the listing can be empty.
     let (mut changes, mut read_to) = (Vec::new(), after.max(kept_after));
     while changes.is_empty() && read_to < view.revision {
         let page = view.changes(read_to, |key| selector.matches(key), ReadLimits { count, bytes: PAGE_BYTES });

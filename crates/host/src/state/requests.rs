@@ -51,7 +51,9 @@ pub fn selector(prefix: &str, key: &str) -> Result<KeySelector, Fault> {
     }
 }
 
-/// Validates a write's condition. Does not evaluate it: only apply knows whether the request is a retry.
+/// Validates the fields of a write's condition. The state machine evaluates the condition later. Evaluating the
+/// condition here would wrongly fail the retry of a write that already succeeded, because only the state machine can
+/// recognise a retry.
 pub async fn condition(
     at: RoomOnLeader<'_>,
     claims: &Claims,

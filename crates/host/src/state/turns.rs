@@ -1,9 +1,11 @@
-//! Lets the clients that read a key in order to update it take turns, first come, first served.
+//! Makes clients that read a key in order to update it take turns, first come, first served.
 //!
-//! Without turns, all clients read the same revision, one conditional write succeeds, and all others must start again.
-//! The winner hears of its success first, so it tends to win the next round too. With turns, the next read is answered
-//! only once the entry has changed. A turn is no lock: it affects no other request, and exists only in the leader's
-//! memory. Correctness rests on the condition of the write alone.
+//! Without turns, all competing clients read the same revision. One conditional write succeeds, and all other clients
+//! must start again. The winning client gets its response first, so it tends to win the next round too.
+//!
+//! With turns, the leader answers one client's read, and holds back the next client's read until the entry has changed.
+//! A turn is not a lock: a turn delays only other reads with `for_update`, and exists only in the leader's memory. The
+//! write's condition alone guarantees correctness.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,40 +16,45 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// Duration of a turn in which the entry does not change. It covers a client's round trip and one commit.
+/// Time that a client gets to write a key after reading it, before the next waiting client's read is answered. The time
+/// covers the client's round trip and one commit.
 const TURN: Duration = Duration::from_millis(100);
-/// Longest wait for a turn. After it the read is answered without one, so clients that never write cannot block others.
+/// Maximum time that a read waits for its turn at a key. After this time the leader answers the read anyway, so clients
+/// that never write cannot block other clients.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// Number of keys below which the keys of ended turns are not searched for.
+/// Minimum number of tracked keys at which a cleanup runs. A cleanup forgets the keys at which no client waits or has a
+/// turn.
 const MIN_KEYS_TO_SWEEP: usize = 64;
 
-/// The turns at all keys of one shard.
+/// Tracks, for each state key of a shard, the clients that take turns at reading and updating the key.
 #[derive(Default)]
 pub struct Turns(Mutex<Keys>);
 
 #[derive(Default)]
 struct Keys {
     lines: HashMap<(RoomUid, EntryKey), Arc<Line>>,
-    /// Number of lines that the last sweep left.
+    /// Number of keys that remained in `lines` after the last cleanup.
     left_by_sweep: usize,
 }
 
-/// The clients that wait for one key.
+/// The queue of clients that wait for their turn to read and update one key.
 struct Line {
-    /// Held by the client whose turn is next. The semaphore serves its waiters in order.
+    /// Semaphore with one permit, held by the first waiting client. The semaphore serves the other clients in order of
+    /// arrival.
     front: Semaphore,
-    /// End of the current turn, if there is one.
+    /// Time at which the current client's turn expires; `None` if the turn has ended early or no client has had a turn.
     turn_ends: watch::Sender<Option<Instant>>,
 }
 
 impl Turns {
-    /// Waits until all earlier callers for this key have had their turn, and starts the caller's.
+    /// Waits until all earlier clients have had their turn to read and update this key, then starts the caller's turn.
     pub async fn wait_for_turn(&self, room: RoomUid, key: &EntryKey) {
         let line = self.line(room, key);
         let _ = timeout(MAX_WAIT, line.take_turn()).await;
     }
 
-    /// Ends the current turn at a key whose entry has changed: its holder has written, or has read a stale revision.
+    /// Ends the current client's turn at a key, because the key's entry has changed. Either this client has made its
+    /// write, or another write has made this client's read outdated.
     pub fn entry_changed(&self, room: RoomUid, key: &EntryKey) {
         let keys = self.0.lock();
         if !keys.lines.is_empty()
@@ -59,7 +66,8 @@ impl Turns {
 
     fn line(&self, room: RoomUid, key: &EntryKey) -> Arc<Line> {
         let mut keys = self.0.lock();
-        // Sweep whenever the map has doubled, which costs a constant amount per call.
+        // Remove idle keys whenever the map has doubled since the last cleanup. The amortized cost per call is
+        // constant.
         if keys.lines.len() >= MIN_KEYS_TO_SWEEP.max(2 * keys.left_by_sweep) {
             let now = Instant::now();
             keys.lines.retain(|_, line| Arc::strong_count(line) > 1 || *line.turn_ends.borrow() > Some(now));

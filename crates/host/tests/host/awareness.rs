@@ -21,7 +21,8 @@ impl Caller {
         Ok(self.documents().send_awareness(self.request(request)).await?.into_inner().receiver_count)
     }
 
-    /// Starts a session that opens the document in frame 1. Also returns the awareness that it received initially.
+    /// Starts a session whose first frame opens the document. Returns the session, and the awareness payloads that the
+    /// host sent when the document was opened.
     async fn viewing(&self, cluster: &Cluster, participant: &str) -> (Stream, Vec<String>) {
         let mut session = self.claiming(cluster.claims(participant)).begin("lab").await.unwrap();
         let subscribe = v1::Subscribe { resource: NOTES.into(), ..Default::default() };

@@ -1,4 +1,4 @@
-//! Feed of the changes to a key or a prefix of a room's key-value state.
+//! Reads the changes to a key or a prefix of a room's key-value state, for one watcher.
 //!
 //! ```text
 //! no cursor ──────────────► snapshot ──► stored changes ──► live changes
@@ -7,8 +7,9 @@
 //!                                   if the changes after the cursor are no longer kept
 //! ```
 //!
-//! The cursor moves to a snapshot's revision only with its last part. A watcher that resumes in the middle of a
-//! snapshot therefore gets a new one.
+//! The cursor is the revision from which the watcher would resume. A snapshot is sent in parts, and only the last part
+//! advances the cursor. A watcher that resumes in the middle of a snapshot still has its old cursor, and gets a new
+//! snapshot.
 
 mod snapshot;
 
@@ -31,8 +32,9 @@ use crate::state::reads;
 
 use snapshot::Snapshot;
 
-/// Number of revisions by which the watcher's cursor may lag while only other keys change. Beyond it the watcher gets
-/// an empty batch with a new cursor, so that it can still resume without a snapshot after a failover.
+/// Number of revisions by which the watcher's cursor may lag while only unwatched keys change. At this lag the watcher
+/// gets an empty batch with a current cursor. With an old cursor, the watcher might need a whole snapshot to resume
+/// after a failover.
 const MAX_CURSOR_LAG: u64 = 1_024;
 
 pub struct StateFeed {
@@ -40,13 +42,14 @@ pub struct StateFeed {
     selector: KeySelector,
     listening: ListenerHandle,
     phase: Phase,
-    /// All selected changes up to this revision have been returned.
+    /// Revision up to which all changes of the watched keys have been returned.
     cursor: Revision,
-    /// The cursor in the last element that was returned.
+    /// Value of `cursor` that the watcher was last sent.
     reported_cursor: Revision,
     has_sent_live: bool,
     wants_progress: bool,
-    /// True if a client asked for progress since the last `Progress` event, or may have.
+    /// True if the feed must send a `Progress` event: a client requested one, or the feed fell behind and may have
+    /// missed a request.
     owes_progress: bool,
 }
 
@@ -58,7 +61,8 @@ enum Phase {
 }
 
 impl StateFeed {
-    /// Opens the feed. Joins the channel before storage is read, so that no change is missed.
+    /// Opens the feed. The feed subscribes to live changes before it reads stored changes, so that it misses no change
+    /// in between.
     pub fn open(
         at: FeedContext,
         selector: KeySelector,
@@ -120,7 +124,8 @@ impl StateFeed {
         }
     }
 
-    /// Starts a snapshot. Returns the `Gap` that precedes it if the watcher has a cursor.
+    /// Starts sending a snapshot of the watched entries. If the watcher has a cursor, returns a `Gap`, which tells the
+    /// watcher that the changes up to the snapshot are skipped.
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
@@ -145,7 +150,8 @@ impl StateFeed {
         Ok(self.element_of(EventBatch::of(&events)))
     }
 
-    /// Takes the selected changes from the hub. Returns `None` if nothing was published since the last call.
+    /// Takes the changes of the watched keys from the in-memory buffer of recent events. Returns `None` if nothing was
+    /// published since the last call.
     fn take_live_changes(&mut self) -> Result<Option<EventBatch>, Fault> {
         let (sent, mut taken) = (self.cursor, Vec::new());
         let is_wanted = |event: &PublishedEvent| {
@@ -162,7 +168,7 @@ impl StateFeed {
         match self.listening.take(ELEMENT_BYTES, is_wanted, &mut taken) {
             Taken::Nothing => return Ok(None),
             Taken::Ended => return Err(self.at.room_not_found()),
-            // A request for progress may be among the missed events.
+            // The missed events may include a client's request for a `Progress` event, so assume that they do.
             Taken::Behind { .. } => (self.phase, self.owes_progress) = (Phase::StoredChanges, self.wants_progress),
             Taken::Some => {}
         }
@@ -171,20 +177,21 @@ impl StateFeed {
         Ok(Some(batch))
     }
 
-    /// Returns an element with this batch, unless the batch is empty and the watcher's cursor is recent enough.
+    /// Wraps the batch in a stream element. Returns `None` for an empty batch, unless the watcher's cursor lags by
+    /// `MAX_CURSOR_LAG` revisions or more.
     fn element_of(&self, batch: EventBatch) -> Option<Element> {
         let is_cursor_old = self.cursor.0 - self.reported_cursor.0 >= MAX_CURSOR_LAG;
         (is_cursor_old || !batch.is_empty()).then(|| Element::events(self.cursor, batch))
     }
 }
 
-/// Makes the room's watchers that asked for it send a `Progress` event. Returns the room's revision, which the event
-/// will at least have.
+/// Sends a `Progress` event to each of the room's state watchers that enabled progress events. Returns the room's
+/// current revision. Each `Progress` event carries this revision or a later one.
 pub async fn publish_progress(at: &FeedContext) -> Result<Revision, Fault> {
     at.shard.read_barrier().await?;
     let revision = at.revision()?;
-    // A change is readable slightly before it is published. After a second barrier, all changes up to `revision` are
-    // in the hub, and so precede the marker.
+    // A change becomes readable in the store slightly before its event is published. The second read barrier waits
+    // until all changes up to `revision` are published, so watchers get those changes before the `Progress` event.
     at.shard.read_barrier().await?;
     let marker = PublishedEvent {
         revision,

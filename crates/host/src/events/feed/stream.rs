@@ -1,4 +1,4 @@
-//! Serves a feed as a gRPC server stream, for clients that subscribe without a session.
+//! Serves one subscription's events as a gRPC server stream, for clients that subscribe without a session.
 
 use std::sync::Arc;
 
@@ -12,7 +12,8 @@ use super::{Element, ElementBody, Feed};
 use crate::faults::{Fault, OVERLOADED_RETRY};
 use crate::shard::leadership::LeaderState;
 
-/// Polls a feed as fast as its stream is read. The stream ends when leadership is lost or the feed fails.
+/// Turns the feed (the reader of one subscription's events) into a stream that reads events only as fast as the client
+/// consumes them. The stream ends when leadership is lost or the feed fails.
 pub fn pull(
     feed: Feed,
     wake: Arc<Notify>,

@@ -1,5 +1,5 @@
-//! Limits how many feeds of one stream hold a whole document in memory at once, so that a stream's memory does not grow
-//! with the number of documents that it opens.
+//! Limits how many subscriptions of one stream hold a whole document in memory at once. The limit keeps the stream's
+//! memory use independent of the number of documents that the client opens.
 
 use std::sync::Arc;
 
@@ -26,8 +26,10 @@ impl DocumentPermits {
         self.0.available_permits() > 0
     }
 
-    /// Acquires a permit if one is free. A feed that gets none tries again on its next poll. It needs no wake-up:
-    /// another feed releases its permit only as it returns a batch, after which the stream polls its feeds again.
+    /// Acquires a permit if one is free. A subscription that gets no permit tries again when the stream next polls it.
+    ///
+    /// Releasing a permit needs to wake no task. A subscription releases its permit only when it returns a batch of
+    /// events, and the stream polls its subscriptions again after every batch.
     pub fn take(&self) -> Option<DocumentPermit> {
         self.0.clone().try_acquire_owned().ok()
     }

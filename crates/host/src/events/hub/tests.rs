@@ -1,4 +1,4 @@
-//! Unit tests of the hub: which listeners receive an event, and what happens when one falls behind.
+//! Tests which listeners receive a published event, and what happens when a listener falls behind.
 
 use conclave_proto::v1;
 use conclave_types::{RoomNumber, Slot};
@@ -88,11 +88,11 @@ fn dropped_events_are_counted_per_intended_recipient() {
     say(&|| Audience::All);
     assert_eq!(revisions(&mut quick).1.len(), EACH);
     say(&|| only(2));
-    // Fill the ring buffer with events that have a revision. They evict all earlier events. They do not count as
-    // dropped themselves, because listeners can read them from storage.
+    // Fill the ring buffer with durable events, which evict all the ephemeral events above. The durable events never
+    // count as dropped, because listeners can read them from storage.
     hub.publish(ROOM, Channel::Ephemeral, (1..=RING_EVENTS as u64).map(|n| event(n, None, Audience::All)));
-    // These events are not evicted. The slow listeners still lose them, because a listener that fell behind skips to
-    // the end of the ring buffer.
+    // Publish more ephemeral events, which stay in the ring buffer. The slow listeners lose these events anyway,
+    // because a listener that fell behind skips to the end of the ring buffer.
     say(&|| Audience::All);
     let behind = |listening: &mut ListenerHandle| match revisions(listening) {
         (Taken::Behind { dropped }, _) => dropped as usize / EACH,

@@ -22,8 +22,8 @@ use crate::node::admin::Admin;
 const PATH: &str = "/ready";
 /// Interval between readiness checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Time without a message after which a host counts as unreachable. A leader and its followers exchange clock readings
-/// every second.
+/// Time without a message after which a peer host counts as unreachable. Even an idle peer is heard sooner, because a
+/// leader and its followers exchange clock readings every second.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
 /// Adds the readiness endpoint to `routes`. It returns 200 if the host is ready, otherwise 503 with the reason.
@@ -53,7 +53,8 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Publishes the reason why the host is not ready, if any, until the host stops.
+    /// Checks readiness periodically until the host stops. Sends each result to `missing`: the reason why the host is
+    /// not ready, or `None` if the host is ready.
     pub async fn run(self, missing: watch::Sender<Option<String>>, keep: CancellationToken) {
         let mut met_at = MetAt::new();
         loop {
@@ -82,8 +83,8 @@ impl Observer {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
         let heard = self.recently_heard_nodes();
-        // Ignore an open replica unless the table lists it under this host's current store and with the same id. A
-        // replica that the table lists in a lost store counts as missing.
+        // An open replica counts only if the cluster table lists the same replica id in this host's current store. If
+        // the cluster table still lists the replica in a store that this host has lost, the replica counts as missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
             let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
             let status = |found: &Group| GroupStatus { committed: found.cluster_committed(), ..found.status() };
@@ -110,8 +111,8 @@ fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView
     let voters = status.voters.iter();
     let present = voters.filter(|(id, peer)| **id == status.replica || is_heard(peer)).count();
     let hears_majority = match &status.leadership {
-        // A follower checks only its contact with the leader. It receives entries from no other replica, and need not
-        // be connected to other followers.
+        // A follower needs contact only with its leader, because only the leader sends it entries. Followers need not
+        // be connected to each other.
         Leadership::Follower { leader: Some((_, peer)), .. } => is_heard(peer),
         Leadership::Follower { leader: None, .. } | Leadership::Leader { .. } | Leadership::Stopped => {
             2 * present > status.voters.len()

@@ -125,8 +125,8 @@ fn attaching_under_a_name_in_use_is_refused() {
         session_attach_request("ada", BOB),
         unary_attach_request("ada", None),
         unary_attach_request("ada", Some(uid(9))),
-        // Even `replace` cannot take a name from another identity. Two identities can want the same name: tokens named
-        // `a` and `a#x` may both attach as `a#x`.
+        // Even with `replace`, a client cannot take a name from a participant that a differently named token attached.
+        // This conflict can really occur: tokens named `a` and `a#x` may both attach as `a#x`.
         AttachRequest { identity: name("eve"), replace: true, ..session_attach_request("ada", BOB) },
     ];
     for attaching in refused {
@@ -159,7 +159,7 @@ fn the_same_identity_may_take_a_name_over() {
     assert!(changes.iter().all(|change| change.by == Some(BOB)), "the one who lost the name is told");
     let kinds: Vec<_> = changes.iter().map(|change| (change.kind, change.participant.uid)).collect();
     assert_eq!(kinds, [(ChangeKind::Detached, uid(1)), (ChangeKind::Attached, uid(2))]);
-    // Ada's session has lost its participant to Bob's session, so ending her session removes nothing.
+    // Bob's session has taken over the name "ada", so ending Ada's session removes no participant.
     room.session_left(later, ADA);
     assert_eq!(names(&room, later), ["ada"]);
 }
@@ -249,14 +249,14 @@ fn change_reverted_within_a_batch_is_not_published() {
     let (ada, bob) = (name("ada"), name("bob"));
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
-    // A participant attaches and detaches.
+    // Bob attaches and detaches between two batches, which leaves nothing to publish.
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
-    // An attribute is changed and changed back.
+    // Ada changes an attribute and changes it back, which also leaves nothing to publish.
     room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     room.attach(START, session_attach_request("ada", ADA), uid(3)).expect("changed back");
     assert!(room.unpublished.is_empty());
-    // Detaching and re-attaching creates a new participant, so both changes are published.
+    // Ada detaches and attaches again. She gets a new uid, so watchers are told of both the detach and the attach.
     room.detach(START, &ada, &ada, None, Some(ADA)).expect("detached");
     room.attach(START, session_attach_request("ada", ADA), uid(4)).expect("attached again");
     let now = START.plus_ms(BATCH_INTERVAL_MS);
@@ -290,7 +290,8 @@ fn new_watcher_gets_the_last_published_participants() {
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     // Bob attaches and Ada changes an attribute, but neither change is published yet. A new watcher's snapshot must
-    // omit both: if they were undone before the next batch, no event would correct the snapshot.
+    // omit both changes. A change that is undone before the next batch produces no event, so a snapshot that included
+    // the change would stay wrong.
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
@@ -316,8 +317,9 @@ fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
-    // Bob's session takes the name "ada". Ada's snapshot must be empty: she will get an event for Bob's attach, but
-    // none for her own departure.
+    // Ada has left, and Bob's session now attaches under the name "ada". The snapshot for Ada's session must be empty.
+    // It must omit Bob, whose attach will arrive as an event. It must omit Ada, because a session gets no event for its
+    // own departure.
     let bob = AttachRequest { name: name("ada"), ..session_attach_request("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);

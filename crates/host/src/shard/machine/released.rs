@@ -1,8 +1,12 @@
-//! Checks that replaying the log of a released version produces the same state as it did then, after every entry.
+//! Checks that the current code, replaying a log from a released version, produces the same state as that version did
+//! after every entry.
 //!
-//! `released-0.1.0.entries` was written by that version's own code (commit 9601a63), which applied random commands of
-//! all kinds to three rooms. Each record holds a four-byte length, the entry, and the CRC32C of all key-value pairs of
-//! the state after it.
+//! Version 0.1.0 (commit 9601a63) wrote `released-0.1.0.entries` while it applied random commands of all kinds to three
+//! rooms. Each record in the file holds:
+//!
+//! - a four-byte length;
+//! - the log entry;
+//! - the CRC32C of all key-value pairs of the state after the entry.
 
 use conclave_storage::{EngineView, KeyRange, MemoryEngine};
 

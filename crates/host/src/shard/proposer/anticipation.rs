@@ -1,36 +1,39 @@
-//! Lets leases and acks wait briefly for a send that is about to arrive, so that they share its log entry.
+//! Holds back a queue's lease and ack commands briefly when a send is about to arrive, so that all three commands share
+//! one log entry.
 //!
-//! Consider a queue with a consumer, and a sender that makes one call at a time. Without waiting, each call leads to
-//! two or three small log entries: for the send, the lease and the ack. A small entry costs as many Raft messages and
-//! disk syncs as a large one. The next send also has to wait behind these entries.
+//! Consider a queue with one consumer, and a sender that makes one call at a time. Without this delay, each call leads
+//! to two or three small log entries: for the send, the lease and the ack. A small entry costs as many Raft messages
+//! and disk syncs as a large entry. The sender's next call also has to wait until the lease and ack entries are
+//! committed.
 //!
-//! The time of the next send is predicted from the interval between the last two sends. The prediction can fail, for
-//! example if the sender waits for the very delivery that is being held back. The more often it fails, the fewer
-//! entries wait.
+//! The proposer predicts the time of the next send from the interval between the last two sends. The prediction can
+//! fail, for example if the sender does not send again until the held-back delivery has arrived. The more often the
+//! prediction fails, the fewer entries the proposer holds back.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum time that an entry waits for a send: this multiple of the last log entry's latency, but at most `MAX_WAIT`.
-/// A sender needs about one such latency to receive its reply and make its next call.
+/// Maximum time that a log entry waits for an expected send, as a multiple of the previous entry's latency. `MAX_WAIT`
+/// caps the time. A sender needs about one entry latency to receive its reply and make its next call.
 const WAIT_ENTRIES: u32 = 2;
 const MAX_WAIT: Duration = Duration::from_millis(10);
-/// Upper limit of the backoff counter `penalty`. After an entry has waited for a send in vain, the next `penalty / 2`
-/// entries do not wait.
+/// Upper limit of the backoff counter `penalty`. After a log entry has waited for a send that did not arrive, the next
+/// `penalty / 2` entries are proposed without waiting.
 const MAX_PENALTY: u32 = 128;
 
-/// The recent sends and waits of one shard.
+/// Predicts a shard's next send, and decides whether a log entry should wait for that send.
 #[derive(Default)]
 pub(super) struct Anticipation {
     last_send: Option<Instant>,
     next_send: Option<Instant>,
     longest_wait: Duration,
     waiting_until: Option<Instant>,
-    /// Backoff counter. It rises when an entry waits for a send in vain. It falls, more slowly, when the send arrives
-    /// in time.
+    /// Backoff counter. The counter rises when a log entry waits for a send that does not arrive. The counter falls,
+    /// more slowly, when the send arrives in time.
     penalty: u32,
-    /// Number of upcoming entries that must start without waiting.
+    /// Number of upcoming log entries that are proposed without waiting for a send, as backoff after a failed
+    /// prediction.
     skipped_waits: u32,
 }
 
@@ -50,8 +53,8 @@ impl Anticipation {
         self.longest_wait = MAX_WAIT.min(took * WAIT_ENTRIES);
     }
 
-    /// Returns the time until which a log entry that has only leases and acks should wait for a send to join it.
-    /// Returns `None` if the entry should be proposed now.
+    /// Decides whether a log entry that holds only leases and acks should wait for an expected send. Returns the time
+    /// until which to wait, or `None` to propose the entry now.
     pub(super) fn wait_until(&mut self, now: Instant) -> Option<Instant> {
         match self.waiting_until {
             Some(until) if now < until => {}
@@ -67,7 +70,7 @@ impl Anticipation {
         self.waiting_until
     }
 
-    /// True if the next send is expected within `longest_wait` before or after `now`.
+    /// True if the predicted time of the next send is less than `longest_wait` away from `now`, in either direction.
     fn expects_send(&self, now: Instant) -> bool {
         self.next_send.is_some_and(|next| next.max(now) - next.min(now) < self.longest_wait)
     }

@@ -9,12 +9,12 @@ use crate::scope;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Topics {
-    /// True to include events of the documents whose paths the claims allow.
+    /// True to include document events, but only for the paths that the caller may open.
     pub documents: bool,
     pub messages: bool,
     pub queues: bool,
     pub participants: bool,
-    /// True to include changes of the state entries whose keys the claims allow.
+    /// True to include changes of the room's key-value state, but only for the keys that the caller may read.
     pub state: bool,
 }
 
@@ -68,8 +68,8 @@ impl Topics {
         topics.iter().map(topic).collect()
     }
 
-    /// True if this subscriber should receive an event of the room. Participant events are not filtered here, because
-    /// they arrive separately.
+    /// True if the subscriber should receive an event with this subject. Always false for participant events, which
+    /// reach the subscriber through a separate channel.
     pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
         match about {
             EventSubject::Document(path) => self.documents && claims.may_open(path),

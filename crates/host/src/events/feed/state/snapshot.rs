@@ -1,7 +1,8 @@
-//! Reads all selected entries at one revision, one part at a time.
+//! Reads all watched state entries at one revision, one part at a time.
 //!
-//! The parts come from one snapshot of the store, which keeps RocksDB from dropping overwritten data. The snapshot is
-//! therefore released if the watcher stops reading, and the watcher later gets a new one.
+//! All parts come from one RocksDB snapshot. RocksDB cannot drop overwritten data while that snapshot is open. To limit
+//! this cost, the RocksDB snapshot is released if the watcher stops reading. A watcher that continues later starts over
+//! with a new snapshot.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -25,7 +26,7 @@ use crate::state::reads;
 /// Time without a read after which the store's snapshot is released.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
 
-/// A snapshot of the store and the time of its release; `None` once it is released.
+/// A RocksDB snapshot and the time at which it will be released; `None` after the release.
 type Held = Mutex<Option<(Arc<dyn EngineView>, Instant)>>;
 
 pub struct Snapshot {

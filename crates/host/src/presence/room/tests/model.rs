@@ -1,5 +1,5 @@
-//! Property test: runs random presence operations and checks them against the published changes and each participant's
-//! last activity.
+//! Property test of presence: runs random operations on a room. Checks that watchers end up with the room's real
+//! participants, and that each participant expires on time after its last activity.
 
 use std::collections::HashSet;
 

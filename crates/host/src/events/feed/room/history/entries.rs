@@ -12,10 +12,10 @@ use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
 use crate::state::reads;
 
-/// The next changes that the watcher may see.
+/// Reader of the stored state entry changes that one watcher is allowed to see.
 pub struct EntryChanges {
     pub waiting: VecDeque<StoredEntryChange>,
-    /// Changes up to this revision were read.
+    /// Revision up to which changes have been read from storage.
     read_to: Revision,
 }
 
@@ -24,8 +24,10 @@ impl EntryChanges {
         EntryChanges { waiting: VecDeque::new(), read_to: revision }
     }
 
-    /// Reads more changes if none is waiting and some up to `upto` are unread. If unread changes are no longer kept,
-    /// returns the revision of the last of them.
+    /// Refills `waiting` from storage if `waiting` is empty and the reader has not reached the revision `upto`.
+    ///
+    /// Old changes may have been deleted from the history before the reader reached them. In that case, returns the
+    /// revision of the newest deleted change.
     pub fn refill(
         &mut self,
         at: &FeedContext,
