@@ -23,15 +23,15 @@ seed, unless --seeds says more.
 pub struct Options {
     pub seeds: std::ops::Range<u64>,
     pub seconds: u64,
-    /// If set, each seed runs the lease expiry workload until this many leases have expired, instead of the general
-    /// workload.
+    /// If set, each seed runs the workload that tests lease expiry instead of the general workload. A run ends once
+    /// this many leases of queue items have expired.
     pub expiries: Option<u64>,
     pub hosts: Option<usize>,
     pub minutes: Option<u64>,
     pub jobs: usize,
     /// Run each seed twice and check that the runs are identical.
     pub twice: bool,
-    /// Inject known bugs and count the seeds needed to catch each.
+    /// Mutation testing: inject known bugs one at a time, and count how many seeds run before each bug is detected.
     pub mutations: bool,
     pub history: Option<PathBuf>,
     pub timeline: Option<PathBuf>,
@@ -93,7 +93,7 @@ impl Options {
 }
 
 impl Options {
-    /// Returns the plan of a seed.
+    /// Returns the configuration of the simulation run for `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         match self.expiries {
             Some(expiries) => Plan::for_lease_expiry(seed, expiries, self.hosts),

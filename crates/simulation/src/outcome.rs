@@ -1,4 +1,4 @@
-//! Outcome of a run.
+//! The result of one simulation run: the violations found, and statistics.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl std::fmt::Display for Violated {
 }
 
 impl Expired {
-    /// Adds the counts of another run.
+    /// Combines the lease statistics of two simulation runs.
     pub fn and(self, other: Expired) -> Expired {
         Expired {
             leases: self.leases + other.leases,
@@ -49,20 +49,20 @@ impl std::fmt::Display for Expired {
 pub enum Finding {
     Nothing,
     Violations(Vec<String>),
-    /// No violation was found, but too little happened for the run to count as a pass.
+    /// No invariant was violated, but the run had too few operations or faults to count as a pass.
     NotEnoughEvidence(Vec<String>),
-    /// The simulation harness failed. This says nothing about Conclave, but does not count as a pass.
+    /// The simulation harness itself failed. The run shows no bug in Conclave, but does not count as a pass.
     Harness(String),
 }
 
-/// Statistics of a lease expiry run.
+/// Statistics of a simulation run that tests how the leases of queue items expire.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
-    /// Number of expired leases, derived from the attempt numbers of the deliveries. The next field, `counted`, is the
-    /// number that the queues report.
+    /// Number of expired leases as the clients saw them: each redelivery of an item has a higher attempt number. The
+    /// next field, `counted`, is the number of failed deliveries that the queues themselves report.
     pub leases: u64,
     pub counted: u64,
-    /// Number of times that two leases of one item overlapped.
+    /// Number of times that a queue item was leased for a new delivery while its previous lease was still valid.
     pub overlaps: u64,
     pub leader_changes: u64,
     /// Shortest time from a lease's expiry to the next delivery of its item, in milliseconds. A negative value means
@@ -79,16 +79,16 @@ pub struct Outcome {
     pub finding: Finding,
     pub simulated: Duration,
     pub faults: BTreeMap<String, u64>,
-    /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
+    /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
     /// Digest of everything that was sent between nodes.
     pub digest: u64,
     pub writes: u64,
     pub bytes: u64,
-    /// Lease statistics, for a lease expiry run.
+    /// Statistics of expired leases. Set only if the run tests lease expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired: Option<Expired>,
-    /// Real duration of the run in microseconds, set by the sweep.
+    /// Real (not simulated) duration of the run in microseconds. The parent process that runs the seeds measures it.
     #[serde(default)]
     pub took_us: u64,
     #[serde(skip)]

@@ -11,22 +11,24 @@ use crate::nemesis::Kind;
 
 /// Cluster sizes to choose from. Common sizes appear more than once, so that they are chosen more often.
 const HOSTS: [usize; 8] = [3, 3, 3, 4, 5, 5, 6, 7];
-/// Time from the last fault to the end of the workload. Long enough for keepalive pings to detect all broken
-/// connections.
+/// Duration of the fault-free phase at the end of the workload. The phase is long enough for keepalive pings to detect
+/// all broken connections.
 pub const HEAL: Duration = Duration::from_secs(20);
 /// Limits for a run that tests lease expiry: the time between two faults, and the total duration.
 const EXPIRY_FAULT_INTERVAL: Duration = Duration::from_secs(4);
 const EXPIRY_MAX_DURATION: Duration = Duration::from_secs(20 * 60);
 const TICKS_MS: [u64; 4] = [1, 2, 2, 5];
 const SHARDS: [u16; 4] = [1, 2, 4, 8];
-/// Minimum and maximum number of fault kinds per run. Each run uses only some kinds, which makes runs differ more. It
-/// also exposes bugs that one kind of fault causes and another kind would hide.
+/// Minimum and maximum number of fault kinds per run. Each run uses only some of the kinds, so that runs differ more
+/// from each other. A run with all kinds could also miss bugs, because one kind of fault can hide a bug that another
+/// kind triggers.
 const KINDS: (usize, usize) = (3, 10);
 
-/// Number of sends per thousand that have large items. It gives only about a dozen per run, because large items slow
-/// down the simulation.
+/// Number of queue sends per thousand that carry large items. This rate gives only about a dozen large sends per run.
+/// The rate is low because large items slow down the simulation.
 ///
-/// Only even seeds send large items. The regression seeds in `tests/finds.rs` are odd, so their runs are unaffected.
+/// Only runs with an even seed send large items. The regression tests in `tests/finds.rs` use odd seeds, so large items
+/// do not change the runs that those tests reproduce.
 const LARGE_SENDS: usize = 15;
 
 /// The fixed configuration of one run.
@@ -39,9 +41,9 @@ pub struct Plan {
     pub rooms: usize,
     /// Smallest step of simulated time. Messages are delivered at the start of a tick.
     pub tick: Duration,
-    /// Interval between two actions of a workload actor.
+    /// Time that a simulated client waits between two of its actions.
     pub pace: Duration,
-    /// Sends per thousand that have large items.
+    /// Number of queue sends per thousand that carry large items.
     pub large_sends: usize,
     /// Minimum and maximum network latency of a message.
     pub latency: (Duration, Duration),
@@ -52,9 +54,11 @@ pub struct Plan {
     pub kinds: Vec<Kind>,
     /// Maximum time between the starts of two faults.
     pub quiet: Duration,
-    /// If set, run the lease expiry workload until this many leases have expired, instead of the general workload.
+    /// If set, the run uses the workload that tests lease expiry instead of the general workload. The run ends once
+    /// this many leases of queue items have expired.
     pub expiries: Option<u64>,
-    /// Duration of the fault phase, which starts at the first write. For a lease expiry run this is an upper limit.
+    /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
+    /// tests lease expiry ends the phase earlier, once enough leases have expired.
     pub harm: Duration,
     /// Time from the last fault to the end of the workload.
     pub heal: Duration,
@@ -63,13 +67,13 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// Derives a plan from `seed`. `lasts` is the total simulated time of the fault and healing phases. `hosts`
-    /// overrides the seed's cluster size.
+    /// Derives the configuration of a run from `seed`. `lasts` is the simulated time of the phase with faults plus the
+    /// fault-free phase after it. If `hosts` is set, it replaces the cluster size that the seed would select.
     pub fn new(seed: u64, lasts: Duration, hosts: Option<usize>) -> Plan {
         let mut dice = Dice::new(seed ^ 0x5eed_0001);
         let hosts = hosts.unwrap_or(*dice.pick(&HOSTS));
-        // Leave `DiskFull` out of the shuffle and add it separately below. One more element would change the shuffle's
-        // result, and existing seeds would no longer reproduce their runs.
+        // Leave `DiskFull` out of the shuffle and add it separately below. Shuffling a longer list would select
+        // different faults for every seed, so known seeds would no longer reproduce the bugs that they found.
         let mut kinds: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| *kind != Kind::DiskFull).collect();
         dice.shuffle(&mut kinds);
         kinds.truncate(KINDS.0 + dice.roll(KINDS.1 - KINDS.0 + 1));
@@ -112,9 +116,8 @@ impl Plan {
     }
 }
 
-/// Picks Raft options. Timeouts range from the values used in tests to those used in production. Most runs get such low
-/// log compaction thresholds that followers constantly need snapshots. Other runs get a threshold so high that the log
-/// is never purged.
+/// Picks random Raft options. Timeouts range from the values used in tests to those used in production. Most runs purge
+/// the Raft log so often that followers constantly need snapshots. The remaining runs never purge the log.
 fn raft(dice: &mut Dice) -> RaftOptions {
     let heartbeat = 50 + dice.roll(150) as u64;
     let election = heartbeat * 3 + dice.roll(300) as u64;

@@ -31,32 +31,35 @@ use crate::{client, edge, wire};
 
 /// Time limit for a new cluster to serve the workload's first writes.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest time for reading everything back once all faults are healed.
+/// Time limit for the workload to read back all its data after the faults have ended.
 const READ_WITHIN: Duration = Duration::from_secs(240);
-/// Longest time until all replicas have applied the last write.
+/// Time limit for all replicas to apply the last write.
 const SETTLES_WITHIN: Duration = Duration::from_secs(15);
 /// Minimum number of leader changes in a run that tests lease expiry. With fewer, the run does not count as a pass.
 const FEWEST_LEADER_CHANGES: u64 = 5;
-/// Intervals in ticks between replica status checks, and between log comparisons.
+/// Number of simulation ticks between two checks of the replicas' status (`LOOK_EVERY`), and between two comparisons of
+/// their Raft logs (`COMPARE_EVERY`).
 const LOOK_EVERY: u64 = 25;
 const COMPARE_EVERY: u64 = 500;
 const CLUSTER_TOKEN: &str = "a-cluster-token-for-simulations";
 /// Maximum number of unread TCP segments per connection.
 const TCP_SEGMENTS: usize = 65_536;
 
-/// State shared between the workload's node and the simulation driver.
+/// State shared between the simulated client node that runs the workload and the code that drives the simulation.
 pub struct SharedState {
     /// Handle for recording injected faults in the workload's history. It is `None` until the workload is running.
     pub faults: Mutex<Option<Faults>>,
-    /// Asks the workload to flood a room with posts.
+    /// Asks the workload to overload a room by posting many messages at once.
     pub flood: watch::Sender<bool>,
     /// Stops the workload.
     pub stop: watch::Sender<bool>,
-    /// Set by the workload to end the fault phase early. Otherwise faults continue for the planned time.
+    /// The workload sets this flag to stop the injection of faults early. While the flag is false, faults continue for
+    /// the planned time.
     pub has_enough_faults: AtomicBool,
-    /// Number of expired leases, counted in two ways: derived from the deliveries, and reported by the queues.
+    /// Number of expired leases, counted twice: first from the deliveries that clients received, second as the queues
+    /// report it.
     pub expired: Mutex<Option<(u64, u64)>>,
-    /// The workload's history, or the error that prevented it.
+    /// The requests and responses that the workload recorded, or the error with which the workload failed.
     pub history: Mutex<Option<Result<History>>>,
 }
 
@@ -74,7 +77,7 @@ struct World {
     _folders: TempDir,
 }
 
-/// Runs a plan to its end.
+/// Runs the simulation that `plan` configures, and returns the result.
 pub fn run(plan: &Plan, now: Arc<Now>) -> Outcome {
     let mut outcome = Outcome::new(plan);
     match World::build(plan, now) {
@@ -110,9 +113,10 @@ impl World {
             network: wire::network(trace.clone()),
             trace: trace.clone(),
         });
-        // Put the process id in the folder name. Under the simulated clock, tempfile tries the same names in every
-        // process. After three name collisions it draws from the seeded random generator, and parallel processes would
-        // then change this run's random choices.
+        // Put the process id in the folder name, to keep the run deterministic. Under the simulated clock, `tempfile`
+        // tries the same names in every process, so parallel processes would collide. After three collisions,
+        // `tempfile` draws from the run's seeded random generator. That extra draw would change all later random
+        // choices of the run.
         let prefix = format!("conclave-simulation-{:010}-", std::process::id());
         let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(tmpfs_or_temp_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
@@ -219,7 +223,8 @@ impl World {
         }
     }
 
-    /// Checks a run that lets leases expire.
+    /// Checks a run that tests lease expiry: no invariant was violated, at least `wanted` leases expired, and leaders
+    /// changed often enough.
     fn check_expiry_run(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
         let (leases, counted) = self.stage.expired.lock().unwrap_or_default();
         let rooms = 0..history.rooms.len();
@@ -248,8 +253,8 @@ impl World {
     }
 
     fn check_general_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
-        // Require minimum numbers of operations and faults. A normal run far exceeds them, but a run that barely made
-        // progress does not reach them.
+        // A run passes only with a minimum number of operations and faults. The minimums are far below those of a
+        // normal run, so they reject only a run that barely made progress.
         let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
@@ -328,7 +333,8 @@ fn stalled(history: &History, healed: u64) -> Vec<String> {
     rooms.map(|room| format!("room {room}: no write was acknowledged within {HEAL:?} after all was healed")).collect()
 }
 
-/// Returns a tmpfs folder if there is one, because hosts fsync their identity files and real disks are not under test.
+/// Returns a tmpfs folder if there is one, or else the temporary folder. Simulated hosts write and fsync real identity
+/// files, and tmpfs avoids waiting for a real disk.
 fn tmpfs_or_temp_folder() -> std::path::PathBuf {
     let shared = std::path::PathBuf::from("/dev/shm");
     if shared.is_dir() { shared } else { std::env::temp_dir() }

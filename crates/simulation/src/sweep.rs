@@ -17,7 +17,7 @@ use crate::outcome::{Finding, Outcome};
 pub use mutations::run as mutations;
 use summary::Summary;
 
-/// A sweep stops after this many failed seeds. Each of them is reported in detail.
+/// Number of failed seeds after which no further seeds are started. Each failed seed is reported in detail.
 const MOST_FAILURES: usize = 20;
 
 /// Runs the requested seeds until they are done or time runs out, and prints a summary.
@@ -92,7 +92,7 @@ fn line(outcome: &Outcome) -> String {
     )
 }
 
-/// Prints a failed seed's findings, the command that replays it, and the path of its timeline.
+/// Prints why a seed failed, the command that reruns the seed, and the path of the run's log file.
 fn explain(options: &Options, outcome: &Outcome) -> Result<()> {
     let (kind, found) = match &outcome.finding {
         Finding::Nothing => return Ok(()),

@@ -30,7 +30,7 @@ struct Lines {
     now: Arc<Now>,
 }
 
-/// Name of the node that a turmoil span belongs to.
+/// Name of the simulated node that a `tracing` span belongs to. The simulator, turmoil, creates these spans.
 struct Node(String);
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Lines {

@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Running hash of the bytes written on all connections, and of their times.
+/// Running hash of the bytes written on all simulated connections, and of the simulated time of each write.
 #[derive(Default)]
 pub struct Trace(Mutex<Seen>);
 

@@ -1,4 +1,5 @@
-//! The simulated network: connects hosts, gateways and clients, and records their traffic in the trace.
+//! The simulated network, which connects hosts, gateways and clients. It adds all their traffic to a hash ([`Trace`])
+//! that shows whether two runs were identical.
 
 use std::io;
 use std::pin::Pin;
@@ -41,7 +42,7 @@ impl Dial for Simulated {
     }
 }
 
-/// Listens for connections on the calling simulated node.
+/// Listens for connections on the simulated node that calls this function.
 pub async fn listen(trace: Arc<Trace>) -> io::Result<Incoming> {
     let listener = TcpListener::bind(("0.0.0.0", PORT)).await?;
     let accepted = stream::unfold((listener, trace), |(listener, trace)| async move {
@@ -55,7 +56,8 @@ pub async fn listen(trace: Arc<Trace>) -> io::Result<Incoming> {
     Ok(Incoming::Other(accepted.boxed()))
 }
 
-/// A connection that records every write in the trace, so that any nondeterminism soon changes the digest.
+/// A connection that adds every write to the run's traffic hash. If two runs of one seed behave differently, they soon
+/// send different bytes and get different hashes.
 struct Traced {
     stream: TcpStream,
     trace: Arc<Trace>,

@@ -1,11 +1,11 @@
 //! Regression tests that rerun the seeds with which the simulation found bugs.
 //!
-//! If the way plans are derived from seeds changes, a test may need a new seed. Each test was seen to fail with its bug
-//! reintroduced.
+//! A seed determines the cluster and the faults of its run. If that mapping changes, a test may need a new seed to
+//! trigger its bug. Each test was confirmed to fail when its bug was put back.
 
 use std::process::Command;
 
-/// Runs a seed and panics with its findings, if there are any.
+/// Runs the simulation with `seed`, and panics if the run does not pass.
 fn assert_seed_passes(seed: u64) {
     let seed = seed.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_conclave-simulation")).args(["--seed", &seed]).output();
@@ -16,10 +16,10 @@ fn assert_seed_passes(seed: u64) {
 }
 
 /// Covers two bugs:
-/// - When a session was permanently rejected, it reported a frame in flight as rejected, although an earlier host had
-///   accepted that frame.
-/// - The host that rejected the session had heard from no other host. It therefore trusted its own wall clock, which
-///   was two hours off.
+/// - A host permanently rejected a client's session. The session then reported an unanswered frame as rejected,
+///   although another host had accepted that frame earlier.
+/// - The rejecting host had no clock readings from other hosts to compare with. The host therefore trusted its own wall
+///   clock, which was two hours off.
 #[test]
 fn rejected_session_reports_frames_in_flight_as_unknown() {
     assert_seed_passes(15);
@@ -31,8 +31,9 @@ fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
     assert_seed_passes(1);
 }
 
-/// Covers a bug in which, with only two hosts up, one host's clock was taken as correct although it was two hours slow.
-/// As leader, that host used a time several seconds in the past. Under the next leader, a lease then expired early.
+/// Covers a bug that occurred with only two hosts up. One host's clock was two hours slow, but was accepted as correct.
+/// While that host was leader, the time it used was several seconds in the past. A lease therefore expired early once
+/// another host became leader.
 #[test]
 fn slow_clock_on_one_host_does_not_expire_leases_early() {
     assert_seed_passes(1793);

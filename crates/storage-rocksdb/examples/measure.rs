@@ -1,5 +1,5 @@
-//! Measures how long it takes to stage and install a large state, to open a store that holds it, and to read all of it
-//! once. Takes a folder on the disk under test and leaves nothing in it.
+//! Measures three operations on a large state: replacing a key range with it, opening a store that holds it, and
+//! reading all of it once. The argument is a folder on the disk to measure. The program removes its files afterwards.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -11,8 +11,7 @@ use conclave_storage_rocksdb::{RocksEngine, RocksOptions};
 const VALUE_BYTES: usize = 1_000;
 const MIB: u64 = 1 << 20;
 
-/// Amount of data that a host appends between two flushes. The next start must replay this much from the write-ahead
-/// log.
+/// Amount of Raft log data, in MiB, that this program writes before it closes and reopens the store.
 const LOG_MIB: u64 = 64;
 
 fn main() -> Result<(), EngineError> {

@@ -1,12 +1,12 @@
 //! Implements [`Engine`] on RocksDB.
 //!
-//! A batch is written to RocksDB's memtables and to our write-ahead log ([`wal`]) under one lock, so both see the same
-//! order. With each batch RocksDB also stores its WAL record number ([`progress`]). The memtables of all column
-//! families are flushed together ([`flush`]), so the SST files hold everything up to one record, and startup replays
-//! the later records.
+//! A batch is written to RocksDB's memtables and to our own write-ahead log ([`wal`]) under one lock, so both get the
+//! batches in the same order. With each batch, RocksDB also stores the number of the batch's WAL record ([`progress`]).
+//! The memtables of all column families are flushed together ([`flush`]). The SST files therefore hold exactly the
+//! writes up to one WAL record, and startup replays the records after it.
 //!
-//! Invariant: a write waits only for other writes, never for a flush, compaction or sync. Clients are throttled
-//! earlier, based on [`Engine::pressure`].
+//! Invariant: a write waits only for other writes, never for a flush, compaction or sync. When flushes or compactions
+//! fall behind, the host throttles clients instead, based on [`Engine::pressure`].
 
 mod flush;
 mod progress;
@@ -51,7 +51,7 @@ pub struct RocksEngine {
     wal: Wal,
     /// Write options that disable RocksDB's own WAL.
     write_options: WriteOptions,
-    /// Time at which the current WAL segment began. Locked while switching segments.
+    /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
     /// True after RocksDB rejected a write whose record is already in the WAL.
@@ -64,12 +64,12 @@ pub struct RocksEngine {
     written: [Written; Family::ALL.len()],
 }
 
-/// The `SYNCED` file, which records how far the WAL and RocksDB's manifest are durable, and the tracker that supplies
-/// the manifest's length.
+/// Records in the `SYNCED` file how much of the WAL and of RocksDB's manifest is durable.
 struct SyncedPositionRecorder {
     record: SyncedPositionFile,
     manifest: Manifest,
-    /// RocksDB's super version number when the manifest was last read.
+    /// Result of `RocksEngine::version` when the manifest was last read. The manifest is read again only after that
+    /// number has changed.
     version: Option<u64>,
 }
 
@@ -113,7 +113,8 @@ impl RocksEngine {
         })?;
         record.check(records)?;
         flush::flush_all(&db, &FlushOptions::default()).map_err(|error| failed(&error))?;
-        // Empty the staging folder only now that this process holds the database lock.
+        // Empty the folder of half-built SST files only after opening the database. Opening takes RocksDB's file lock,
+        // which proves that no other process is using those files.
         let staging = StagingFolder::emptied(folder)?;
         let manifest = Manifest::follow(folder)
             .map_err(|error| EngineError::Io(format!("the manifest in {}: {error}", folder.display())))?;
@@ -133,7 +134,7 @@ impl RocksEngine {
             wal_bytes: AtomicU64::new(0),
             written: Default::default(),
         };
-        // Record the manifest that RocksDB has just written while opening.
+        // RocksDB wrote a new manifest while opening. Record that manifest in the `SYNCED` file.
         engine.record_synced(records)?;
         Ok(engine)
     }
@@ -142,7 +143,8 @@ impl RocksEngine {
         self.db.cf_handle(family.name()).expect("every family was opened")
     }
 
-    /// Converts a RocksDB error, and reports it as damage if it is.
+    /// Converts a RocksDB error to an `EngineError`. If the error means corrupt or missing data, also reports the store
+    /// as damaged.
     pub(crate) fn failed(&self, error: &rocksdb::Error) -> EngineError {
         let error = failed(error);
         if let EngineError::Damaged(reason) = &error {
@@ -151,7 +153,8 @@ impl RocksEngine {
         error
     }
 
-    /// Records that the first `sequence` WAL records are synced, together with the manifest's current length.
+    /// Writes two positions to the `SYNCED` file: the number of synced WAL records (`sequence`), and the current length
+    /// of RocksDB's manifest.
     pub(crate) fn record_synced(&self, sequence: u64) -> Result<(), EngineError> {
         let failed = |error| EngineError::Io(format!("recording what is synced: {error}"));
         let mut synced = self.synced.lock();
@@ -164,8 +167,8 @@ impl RocksEngine {
         synced.record.record(Synced { sequence, manifest }).map_err(failed)
     }
 
-    /// Returns a number that increases whenever the set of SST files changes. Each sync uses it to skip reading an
-    /// unchanged manifest file, which matters at a thousand syncs a second.
+    /// Returns a number that increases whenever the set of SST files changes. While the number stays the same, a sync
+    /// need not read RocksDB's manifest again. The saving matters at a thousand syncs a second.
     fn version(&self) -> Result<u64, EngineError> {
         let version = |family| self.db.property_int_value_cf(self.family(family), CURRENT_SUPER_VERSION_NUMBER);
         let versions = Family::ALL.into_iter().map(|family| Ok(version(family)?.unwrap_or_default()));
@@ -180,7 +183,8 @@ impl RocksEngine {
             match operation {
                 Operation::Put { family, key, value } => writes.put_cf(&families[family as usize], key, value),
                 Operation::Delete { family, key } => writes.delete_cf(&families[family as usize], key),
-                // RocksDB rejects an inverted range, whereas `Engine` defines it as empty.
+                // `Engine` defines a range with `from >= to` as empty. Skip the deletion, because RocksDB would reject
+                // an inverted range.
                 Operation::DeleteRange { from, to, .. } if from >= to => {}
                 Operation::DeleteRange { family, from, to } => {
                     writes.delete_range_cf(&families[family as usize], from, to);
@@ -247,9 +251,10 @@ impl Engine for RocksEngine {
         self.measured_pressure()
     }
 
-    /// Flushes the state memtable if it holds many tombstones. Tombstones are small, so they could stay in the memtable
-    /// indefinitely, where compaction does not see them. Once flushed, they trigger a compaction that frees the deleted
-    /// data ([`RocksOptions::state_deleted_part`]).
+    /// Flushes the memtables if the memtable of the `State` family holds many tombstones. Tombstones are too small to
+    /// cause a flush by their size, so they could stay in the memtable indefinitely. Compaction sees tombstones only in
+    /// SST files. Once flushed, the tombstones trigger a compaction that frees the deleted data
+    /// ([`RocksOptions::state_deleted_part`]).
     fn reclaim(&self) -> Result<(), EngineError> {
         let state = self.family(Family::State);
         let deletions = self.db.property_int_value_cf(state, NUM_DELETES_ACTIVE_MEM_TABLE);
@@ -296,16 +301,17 @@ impl Engine for RocksEngine {
 }
 
 impl Drop for RocksEngine {
-    /// Flushes the memtables and leaves an empty WAL, which makes a downgrade safe. Version 0.1.0 replays the whole WAL
-    /// at startup, and could restore old keys in a range that has since been replaced.
+    /// Flushes the memtables and leaves an empty WAL, so that the node can safely be downgraded to Conclave 0.1.0. That
+    /// version replays the whole WAL at startup, including flushed records. Replaying those records could bring back
+    /// old keys in a range that ingested SST files have since replaced.
     fn drop(&mut self) {
         // Errors are ignored, because the next start recovers from the WAL.
         let _ = self.sync().and_then(|()| self.flush()).and_then(|()| self.wal.close());
     }
 }
 
-/// Rejects CPUs without SSE4.2 or PCLMULQDQ, as version 0.1.0 did, whose RocksDB build required both. Today only the
-/// WAL checksums use one of these instruction sets, and they have a software fallback.
+/// Rejects CPUs without SSE4.2 or PCLMULQDQ. The check dates from Conclave 0.1.0, whose RocksDB build required both
+/// instruction sets. Today only the WAL checksums use one of the two sets, and the checksums have a software fallback.
 fn check_processor() -> Result<(), EngineError> {
     #[cfg(target_arch = "x86_64")]
     if !(is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")) {

@@ -1,9 +1,11 @@
-//! Classifies RocksDB errors as damage, an I/O failure, or a folder that cannot be opened.
+//! Classifies RocksDB errors as damage (corrupt or missing data), an I/O failure, or a folder that cannot be opened.
 //!
-//! Damage makes a store permanently unusable, so it is reported only when certain: a wrong checksum, a truncated file
-//! or a missing file. A disk with I/O errors may recover after a restart, and a full disk has lost nothing. RocksDB has
-//! no error kind for a missing file and reports some disk failures as corruption, so these cases are recognized by the
-//! messages that its `io_posix.cc` builds from `errno`.
+//! A store that is reported as damaged is never used again. So only certain evidence counts as damage: a wrong
+//! checksum, a truncated file or a missing file. I/O errors do not count, because the disk may recover after a restart.
+//! A full disk does not count either, because it has lost nothing.
+//!
+//! RocksDB has no error kind for a missing file, and it reports some disk failures as corruption. This module
+//! recognizes both cases by the error message, which RocksDB's `io_posix.cc` builds from `errno`.
 
 use std::path::Path;
 
@@ -13,7 +15,8 @@ use rocksdb::ErrorKind;
 /// Message of `ENOENT`. It means that a file listed in the manifest is missing, or that the folder is gone.
 const MISSING: &str = "No such file or directory";
 
-/// `errno` messages of disk or system failures, which RocksDB may embed in a corruption error.
+/// `errno` messages that indicate a failing disk or system. RocksDB may report these failures as corruption, but they
+/// do not prove that data is damaged.
 const FAILURES: [&str; 6] = [
     "Input/output error",
     "No space left on device",
@@ -23,7 +26,7 @@ const FAILURES: [&str; 6] = [
     "Cannot allocate memory",
 ];
 
-/// Converts an error from an open database.
+/// Converts the error of an operation on an open database to `EngineError::Damaged` or `EngineError::Io`.
 pub fn failed(error: &rocksdb::Error) -> EngineError {
     match is_damage(error) {
         true => EngineError::Damaged(error.to_string()),
@@ -57,7 +60,8 @@ fn is_damage(error: &rocksdb::Error) -> bool {
     }
 }
 
-/// True if the message says that the lock file is already held. A lock file that cannot be opened is a different error.
+/// True if RocksDB's error message says that the database is already locked. False if RocksDB merely could not open the
+/// lock file.
 fn is_locked(message: &str) -> bool {
     message.contains("While lock file") || message.contains("lock hold by current process")
 }

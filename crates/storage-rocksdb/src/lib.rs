@@ -1,9 +1,13 @@
-//! Implements the storage engine on RocksDB: one database per node, one column family per engine family, and our own
-//! write-ahead log (WAL) for all of them.
+//! Implements the storage engine on RocksDB. Each node has one database, with one column family for each `Family` of
+//! the engine interface. All column families share our own write-ahead log (WAL).
 //!
-//! Only this crate uses RocksDB, and only crates that run or measure real processes depend on it. It must not know what
-//! the keys mean. Start with [`engine`]. [`options`] sizes the database, `errors` decides which errors are damage,
-//! `wal` is the log, `synced_sequence` and `manifest` detect lost synced writes, and `staging` replaces a key range.
+//! Only this crate uses RocksDB. Only crates that run or measure real processes depend on this crate. This crate must
+//! not know what the keys mean. Start with [`engine`]. The other modules:
+//! - [`options`] sizes the database.
+//! - `errors` decides which errors mean corrupt or missing data.
+//! - `wal` is the write-ahead log.
+//! - `synced_sequence` and `manifest` detect the loss of synced writes.
+//! - `staging` replaces a key range atomically.
 
 pub mod engine;
 mod errors;

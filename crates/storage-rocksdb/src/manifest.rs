@@ -1,9 +1,12 @@
-//! Tracks the synced length of RocksDB's manifest, to detect a truncated or replaced one.
+//! Tracks the synced length of RocksDB's manifest, to detect a truncated or replaced manifest.
 //!
-//! The manifest lists the database's SST files and logs; RocksDB appends to it and syncs each record. RocksDB detects
-//! corruption in the middle. But a truncated manifest, or one whose corrupt record claims to extend past the end of the
-//! file, looks like a torn last write: its records and their SST files vanish without an error. So the synced length
-//! and a checksum are kept in a separate file.
+//! The manifest lists the database's SST files and logs. RocksDB appends records to the manifest and syncs each one.
+//! RocksDB detects corruption in the middle of the manifest, but mistakes two cases for a torn last write:
+//! - The manifest is truncated.
+//! - A corrupt record claims to extend past the end of the file.
+//!
+//! In both cases RocksDB drops the affected records and their SST files without an error. To detect this loss, the
+//! engine keeps the manifest's synced length and checksum in the `SYNCED` file.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,10 +21,10 @@ use crate::wal;
 const CURRENT: &str = "CURRENT";
 const PREFIX: &str = "MANIFEST-";
 
-/// Number of a new database's first manifest, which may exist before `CURRENT` does.
+/// Number of a new database's first manifest. RocksDB creates this manifest before the `CURRENT` file.
 const FIRST: u64 = 1;
 
-/// Bytes read at once while a checksum is taken.
+/// Size of each read while computing the checksum of a manifest.
 const READ_BYTES: usize = 64 << 10;
 
 /// Identifies a prefix of one manifest by file number, length and checksum.
@@ -35,17 +38,18 @@ pub struct ManifestPosition {
 /// Tracks the length and checksum of the current manifest as it grows.
 pub struct Manifest {
     folder: PathBuf,
-    /// Inode of `CURRENT`, which is replaced when another manifest takes over.
+    /// Inode of RocksDB's `CURRENT` file. RocksDB replaces that file when it switches to a new manifest, so a changed
+    /// inode reveals the switch.
     current: u64,
     file: File,
     mark: ManifestPosition,
 }
 
 impl Manifest {
-    /// Follows the manifest of an open database, from its beginning.
+    /// Starts tracking the current manifest of the open database in `folder`, at length 0.
     pub fn follow(folder: &Path) -> io::Result<Manifest> {
         let current = fs::metadata(folder.join(CURRENT))?.ino();
-        // Sync the folder, so that `CURRENT` is durable before its manifest number is recorded elsewhere.
+        // Sync the folder, so that `CURRENT` is durable before the `SYNCED` file records the manifest number from it.
         File::open(folder)?.sync_all()?;
         let number = current_manifest_number(folder)?.ok_or_else(|| io::Error::other("CURRENT names no manifest"))?;
         let file = File::open(path(folder, number))?;
@@ -69,7 +73,8 @@ impl Manifest {
         }
         let length = self.file.metadata()?.len();
         if length > self.mark.length {
-            // RocksDB may not have synced these bytes yet, and they must be durable before their length is recorded.
+            // RocksDB may not have synced the new bytes yet. Sync them now, because the `SYNCED` file may record only a
+            // durable length.
             self.file.sync_data()?;
             self.mark.checksum = checksum(&self.file, self.mark.length..length, self.mark.checksum)?;
             self.mark.length = length;
@@ -78,8 +83,8 @@ impl Manifest {
     }
 }
 
-/// Checks the current manifest against the recorded length and checksum. A manifest with a higher number is accepted
-/// unchecked.
+/// Checks the current manifest against the length and checksum recorded in `mark`. If RocksDB has since switched to a
+/// manifest with a higher file number, the new manifest is accepted without a check.
 pub fn check(folder: &Path, mark: &ManifestPosition) -> Result<(), EngineError> {
     let failed = |error: io::Error| EngineError::Io(format!("the manifest in {}: {error}", folder.display()));
     let Some(number) = current_manifest_number(folder).map_err(failed)? else {
@@ -108,8 +113,8 @@ pub fn check(folder: &Path, mark: &ManifestPosition) -> Result<(), EngineError> 
     Ok(())
 }
 
-/// True if the folder holds or once held a database. Looks for RocksDB's `CURRENT` file, or for any file that is only
-/// created after it.
+/// True if the folder holds or once held a database. Looks for RocksDB's `CURRENT` file, and for files that are only
+/// created later than `CURRENT`, such as SST and WAL files.
 pub fn has_database(folder: &Path) -> io::Result<bool> {
     for entry in fs::read_dir(folder)? {
         let name = entry?.file_name();
@@ -142,7 +147,7 @@ fn path(folder: &Path, number: u64) -> PathBuf {
     folder.join(format!("{PREFIX}{number:06}"))
 }
 
-/// Continues a checksum over a part of a file.
+/// Extends the CRC32C checksum `before` with the bytes of `file` in `range`.
 fn checksum(file: &File, range: std::ops::Range<u64>, before: u32) -> io::Result<u32> {
     let mut checksum = before;
     let mut buffer = vec![0; READ_BYTES];

@@ -15,20 +15,21 @@ const KIB: usize = 1024;
 const MIB: usize = 1024 * KIB;
 const GIB: u64 = 1024 * MIB as u64;
 
-/// Number of files kept of RocksDB's diagnostic log, and the size of each.
+/// Number of RocksDB's diagnostic `LOG` files to keep, and the maximum size of each file.
 const DIAGNOSTIC_FILES: usize = 4;
 const DIAGNOSTIC_FILE_BYTES: usize = 4 * MIB;
 
-/// RocksDB's maximum memtable size. Never reached, because the engine flushes the memtables whenever it starts a new
-/// WAL segment.
+/// The memtable size at which RocksDB would flush by itself. The size is never reached, because the engine flushes the
+/// memtables whenever it starts a new WAL segment.
 const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
-/// Limits on memtables and L0 files, set so high that RocksDB never stalls writes or manual flushes. Clients are
-/// throttled by [`RocksOptions::slowdown_files`] instead.
+/// RocksDB's limits on the number of memtables and of L0 files. The limits are so high that RocksDB never stalls writes
+/// or manual flushes. Instead, the host throttles clients at thresholds such as [`RocksOptions::slowdown_files`].
 const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
-/// Factor by which a WAL segment may exceed its size limit while it is younger than the minimum age. During a flush the
-/// memtables hold the data of two segments, which together must stay below [`RocksOptions::slowdown_bytes`].
+/// A WAL segment that is younger than [`RocksOptions::min_segment_age`] may grow to this multiple of its size limit.
+/// During a flush, the memtables hold the data of two segments. Two segments of the maximum size must therefore stay
+/// below [`RocksOptions::slowdown_bytes`].
 const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
@@ -37,27 +38,33 @@ const RATE_LIMITER_REFILL_US: i64 = 10_000;
 /// Settings of one database. Sizes are bytes.
 #[derive(Debug, Clone)]
 pub struct RocksOptions {
-    /// Block cache of all families; index, filter and memtables are charged to it. Default 192 MiB.
+    /// Size of the block cache that all column families share. Index blocks, filter blocks and memtables count toward
+    /// this size. Default 192 MiB.
     pub block_cache_bytes: usize,
-    /// Size of a WAL segment at which the next segment and a flush are started. Default 16 MiB.
+    /// Size limit of a WAL segment. At this size, the engine starts the next segment and flushes the memtables. Default
+    /// 16 MiB.
     ///
-    /// Small segments are cheap because their files and memory are recycled soon (docs/design/storage.md).
+    /// Small segments make writes cheap, because the engine soon reuses their files and memory instead of allocating
+    /// more (docs/design/storage.md).
     pub segment_size_bytes: u64,
-    /// Minimum age of a WAL segment. A younger segment may grow to five times the size limit. Default 500 ms.
+    /// Minimum age of a WAL segment before the next one starts. A younger segment ends only at five times the size
+    /// limit. Default 500 ms.
     ///
-    /// Raft log entries and immediately consumed queue items are deleted within tens of milliseconds. Data that is
-    /// deleted before the flush never reaches an SST file. Each new segment starts a flush, so a segment must last much
-    /// longer than such data, even when large items fill it quickly.
+    /// The minimum age keeps short-lived data out of SST files. Raft log entries and immediately consumed queue items
+    /// are deleted within tens of milliseconds. If they are deleted before the next flush, they never reach an SST
+    /// file. Each new segment starts a flush, so a segment must last much longer than those tens of milliseconds, even
+    /// when large items fill it quickly.
     pub min_segment_age: Duration,
     /// Number of L0 files that triggers compaction of the `Log` and `Node` column families. Default 8.
     ///
-    /// RocksDB's default of 4 compacts twice as often, and each compaction rewrites all lower levels. That cost a third
-    /// of a busy host's CPU.
+    /// With RocksDB's default of 4, compactions run twice as often, and each one rewrites all lower levels. In
+    /// measurements, those compactions used a third of a busy host's CPU.
     pub l0_compaction_trigger: i32,
     /// Number of L0 files that triggers compaction of the `State` column family. Default 40.
     ///
-    /// The default is high because each compaction rewrites all recent state: a trigger of 8 reduced send throughput by
-    /// a seventh on two cores. In return, a read checks the bloom filters of up to this many L0 files.
+    /// The default is high because each compaction rewrites all recently written state. On two cores, a trigger of 8
+    /// reduced the throughput of queue sends by a seventh. The cost of a high trigger is that a read checks the bloom
+    /// filters of up to this many L0 files.
     pub state_l0_compaction_trigger: i32,
     /// Thresholds at which clients are throttled (`slowdown_`) and rejected (`stop_`):
     /// - L0 files of all families: default 200 and 600
@@ -71,11 +78,13 @@ pub struct RocksOptions {
     pub stop_compaction_bytes: u64,
     /// Length of the prefix that related state keys share, used for prefix bloom filters. Default 13.
     pub state_prefix_bytes: usize,
-    /// Fraction of tombstones, 0 to 1, at which a state SST file is compacted early. Default 0.5.
+    /// An SST file of the `State` column family is compacted early if this fraction (0 to 1) of its entries are
+    /// tombstones. Default 0.5.
     ///
-    /// The fraction applies to the whole file, not to RocksDB's sliding window of adjacent keys. The results that a
-    /// host stores to answer retries have adjacent keys, and are deleted together. With a window, those deletions made
-    /// a host that only handles sends compact every new file with all existing state.
+    /// The fraction applies to the whole file. RocksDB can also count tombstones in a sliding window of adjacent keys,
+    /// but that mode compacts too often here. A host stores the results of writes under adjacent keys to answer
+    /// retries, and later deletes them together. With the sliding window, those deletions triggered a compaction of
+    /// every new file with all existing state, even when clients only sent queue items.
     pub state_deleted_part: f64,
     /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB. The steps are
     /// small because a WAL sync has to wait until the disk has finished the step in progress.
@@ -85,11 +94,11 @@ pub struct RocksOptions {
     pub background_bytes_per_second: Option<usize>,
     /// Total number of RocksDB threads for flushes and compactions. A quarter of them run flushes. Default 4.
     pub background_jobs: i32,
-    /// Staged data up to this size is written as one batch instead of an SST file. Default 1 MiB, below which a batch
-    /// is faster.
+    /// When a key range is replaced, new contents up to this size are written as one batch instead of being ingested as
+    /// SST files. Default 1 MiB, because a batch is faster below that size.
     pub staged_write_bytes: usize,
-    /// Size at which an SST file built for ingestion is closed and the next one started. The limit grows once sixteen
-    /// files are written. Default 64 MiB.
+    /// Target size of each SST file that is built to replace a key range. Once the finished files total sixteen times
+    /// this size, the target becomes a sixteenth of their total. Default 64 MiB.
     pub staged_file_bytes: u64,
     /// Maximum number of open SST files. Default -1, which keeps all open so that a read never has to open one.
     pub max_open_files: i32,
@@ -122,35 +131,38 @@ impl Default for RocksOptions {
 }
 
 impl RocksOptions {
-    /// True when a segment of this length and age should end.
+    /// True if a WAL segment of this size and age is full, so that the next segment should start.
     pub(crate) fn is_segment_complete(&self, bytes: u64, age: Duration) -> bool {
         let factor = if age < self.min_segment_age { SEGMENT_GROWTH_FACTOR } else { 1 };
         bytes >= self.segment_size_bytes.saturating_mul(factor)
     }
 
     pub(crate) fn database(&self, cache: &Cache) -> Options {
-        // Make each incremental sync of an SST file wait for the previous one, or many would queue up ahead of a WAL
-        // sync. The Rust binding has no setter for this option.
+        // Make each incremental sync of an SST file wait for the previous one. Without this option, many incremental
+        // syncs could queue up at the disk and delay a WAL sync. The Rust binding has no setter for this option.
         let mut options = Options::default()
             .get_options_from_string("strict_bytes_per_sync=true")
             .expect("RocksDB has had this option for years");
         options.set_env(&background_env());
         options.create_if_missing(true);
         options.create_missing_column_families(true);
-        // This is also RocksDB's default. A store that ignores failed checks would serve wrong data.
+        // Paranoid checks are RocksDB's default, but set them explicitly: without them, the store could serve corrupt
+        // data.
         options.set_paranoid_checks(true);
         options.set_bytes_per_sync(self.bytes_per_sync);
         options.set_max_background_jobs(self.background_jobs);
         options.set_max_open_files(self.max_open_files);
         // Flush all column families atomically, so that the SST files hold a prefix of the writes.
         options.set_atomic_flush(true);
-        // Used only to charge memtable memory to the block cache.
+        // The write buffer manager only makes memtable memory count toward the block cache's size. Its own limit is
+        // never reached.
         let memory = WriteBufferManager::new_write_buffer_manager_with_cache(UNREACHED_BYTES, false, cache.clone());
         options.set_write_buffer_manager(&memory);
         if let Some(rate) = self.background_bytes_per_second {
             options.set_ratelimiter(i64::try_from(rate).unwrap_or(i64::MAX), RATE_LIMITER_REFILL_US, 10);
         }
-        // The end of a scan must not wait for the deletion of files.
+        // Delete obsolete files in the background, so that the thread that drops an iterator does not wait for the
+        // deletion.
         options.set_avoid_unnecessary_blocking_io(true);
         options.set_log_level(LogLevel::Warn);
         options.set_keep_log_file_num(DIAGNOSTIC_FILES);
@@ -171,16 +183,18 @@ impl RocksOptions {
         ColumnFamilyDescriptor::new(DEFAULT_COLUMN_FAMILY_NAME, options)
     }
 
-    /// Returns the options for a family's SST files, both those that RocksDB writes and staged ones.
+    /// Returns the options of a column family. They apply to the SST files that RocksDB writes, and to the SST files
+    /// that the engine builds for ingestion.
     pub(crate) fn family_table_options(&self, family: Family, cache: &Cache) -> Options {
         let mut options = Options::default();
-        // Use LZ4 for the bottom level too. It holds most of a small store, and zstd there cost a tenth of a busy
-        // host's CPU.
+        // Use LZ4 even for the bottom level. In a small store that level holds most of the data, and compressing it
+        // with zstd used a tenth of a busy host's CPU.
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_bottommost_compression_type(DBCompressionType::Lz4);
         options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
         let mut tables = tables(cache);
-        // Only the state family needs bloom filters: the others are scanned from known keys.
+        // Only the `State` family needs bloom filters. Reads of the `Log` and `Node` families are scans that start at
+        // known keys.
         if family == Family::State {
             self.configure_state_family(&mut options);
             tables.set_bloom_filter(10.0, false);
@@ -198,9 +212,10 @@ impl RocksOptions {
     }
 }
 
-/// Returns a RocksDB environment that runs flushes and compactions at low CPU priority. They start at the same time on
-/// all hosts of a shard, so they would otherwise slow all its replicas at once. The low priority halves the p99 latency
-/// at 70% of the peak rate in `cargo xtask bench sustained 1KiBx64`.
+/// Returns a RocksDB environment that runs flushes and compactions at low CPU priority. All hosts of a shard receive
+/// the same writes, so they flush and compact at the same time. At normal priority, that work would slow down all
+/// replicas of the shard at once. The low priority halves the p99 latency at 70% of the peak rate in `cargo xtask bench
+/// sustained 1KiBx64`.
 fn background_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();
@@ -219,7 +234,8 @@ fn disable_stalls_and_auto_flushes(options: &mut Options) {
     options.set_hard_pending_compaction_bytes_limit(no_limit);
 }
 
-/// Index and filter blocks are kept in the block cache, so its size bounds them too. Those of L0 files are pinned.
+/// Returns the SST format options. Index and filter blocks are kept in the block cache, so the cache size limits their
+/// memory too. The index and filter blocks of L0 files are pinned in the cache.
 fn tables(cache: &Cache) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_block_cache(cache);

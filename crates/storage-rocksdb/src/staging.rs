@@ -1,13 +1,17 @@
-//! Replaces a key range atomically by building SST files separately and ingesting them.
+//! Replaces a key range atomically by building SST files outside the database and ingesting them.
 //!
 //! Each file covers one part of the range and holds a range tombstone for exactly that part. The parts do not overlap
-//! and together cover the range. RocksDB ingests all files with one manifest record, so readers and crash recovery see
-//! either the old range or the new one. A tombstone hides older keys, but not those in its own file.
+//! and together cover the range. A range tombstone hides older keys, but not the keys in its own file. RocksDB ingests
+//! all files with one manifest record, so readers and crash recovery see either the old range or the new one.
 //!
-//! A small range is written as one batch instead, which is faster and creates no file.
+//! If the new contents are small, they are written as one batch instead, which is faster and creates no file.
 //!
-//! All earlier writes are flushed first, for two reasons. The ingestion is synced, so it could otherwise survive a
-//! crash that loses earlier writes, such as votes. And WAL records for the range would be replayed over the new files.
+//! Before an ingestion, the engine flushes all earlier writes, for two reasons:
+//! - An ingestion is durable at once. Without the flush, a crash could keep the ingestion but lose earlier writes, such
+//!   as Raft votes.
+//! - Recovery replays unflushed WAL records. Without the flush, old writes to the range would overwrite the ingested
+//!   keys.
+//!
 //! Files that a crash leaves in the staging folder are deleted when the store opens.
 
 use std::fs;
@@ -25,11 +29,13 @@ use crate::RocksEngine;
 
 const FOLDER_NAME: &str = "staging";
 
-/// Number of staged files after which the file size limit grows. Ingesting a file takes about half a millisecond.
+/// The size limit of a new SST file is at least the total size of the finished files divided by this number. A large
+/// range thus needs few files, which matters because ingesting each file takes about half a millisecond.
 const FILES: u64 = 16;
 
-/// Number of attempts to flush and then ingest without blocking writers. After that, the ingestion may flush by itself,
-/// which blocks them. Concurrent writes near the range can force a second attempt; a third was never needed.
+/// Number of attempts to flush the memtables and then ingest without blocking writers. An attempt fails if concurrent
+/// writes near the range have reached a memtable since the flush. After this many failures, RocksDB may flush during
+/// the ingestion, which blocks writers. In practice, two attempts have always been enough.
 const FLUSH_ATTEMPTS: usize = 3;
 
 /// Folder in which SST files are built. It is inside the store's folder, so that ingestion links the files instead of
@@ -70,7 +76,7 @@ pub struct RocksStaging {
 }
 
 enum StagedData {
-    /// A batch with the range deletion and the key-value pairs so far.
+    /// A write batch that deletes the whole range and then puts the key-value pairs added so far.
     Batch(WriteBatch),
     Files(Files),
 }
@@ -126,7 +132,8 @@ impl RocksEngine {
         options.set_move_files(true);
         let mut ingested = Ok(());
         for attempt in 0..=FLUSH_ATTEMPTS {
-            // Flush first: if a memtable overlapped the range, ingestion would flush it while blocking all writers.
+            // Flush before ingesting. If a memtable held keys in the range, RocksDB would have to flush it during the
+            // ingestion, which blocks all writers.
             self.flush()?;
             options.set_allow_blocking_flush(attempt == FLUSH_ATTEMPTS);
             ingested = self.db.ingest_external_file_cf_opts(self.family(family), &options, paths.clone());
@@ -135,8 +142,8 @@ impl RocksEngine {
             }
         }
         ingested.map_err(|error| self.failed(&error))?;
-        // Record the manifest's new length in the `SYNCED` file, so that the next start notices if the manifest has
-        // lost this ingestion.
+        // The ingestion added a record to RocksDB's manifest. Write the manifest's new length to the `SYNCED` file, so
+        // that the next start can detect the loss of that record.
         self.record_synced(0)
     }
 }
@@ -154,7 +161,8 @@ self_cell!(
     }
 );
 
-/// SST files under construction, deleted on drop. Ingested files remain in the database's folder.
+/// The SST files that are being built to replace one key range. Dropping this value deletes the files, except those
+/// that RocksDB has already ingested.
 struct Files {
     folder: PathBuf,
     family: Family,

@@ -1,12 +1,14 @@
-//! Records in a separate file how far the store was synced, to detect lost writes.
+//! The `SYNCED` file, which records how far the store was synced, so that lost writes are detected.
 //!
-//! The write-ahead log is replayed up to its first damaged record. That record may be the torn tail after a power cut,
-//! or corruption of synced data, which would lose acknowledged writes and votes. So this file holds the number of the
-//! last synced record, and a store that ends earlier refuses to open. The file also holds the length of the manifest,
-//! which can lose its tail in the same way.
+//! Recovery replays the write-ahead log (WAL) up to the first invalid record. An invalid record may be a harmless torn
+//! write after a power cut. It may also be corruption of synced data, and then stopping there would lose acknowledged
+//! writes and votes. To tell the two cases apart, the `SYNCED` file holds the number of the last synced record. A store
+//! whose WAL ends before that record refuses to open. The file also holds the length of RocksDB's manifest, whose last
+//! records can be lost in the same way.
 //!
-//! Invariant: the file never claims more than was synced, because it is written after the sync. After a power cut it
-//! may claim less, since it is not itself synced each time. The check is then weaker, but never wrong.
+//! Invariant: the file never claims more than was synced, because it is written after the WAL sync. The file itself is
+//! not synced after each update, so after a power cut it may hold an older position. With an older position the check
+//! may miss a loss, but it never rejects an intact store.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -42,8 +44,8 @@ pub struct Synced {
 }
 
 impl SyncedPositionFile {
-    /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. Fails if the manifest does
-    /// not match the recorded one.
+    /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. Fails if RocksDB's
+    /// manifest does not match the length and checksum in the file.
     pub fn open(folder: &Path) -> Result<Self, EngineError> {
         let path = folder.join(FILE_NAME);
         let record = match File::open(&path).and_then(|file| read(&file)) {
@@ -66,7 +68,7 @@ impl SyncedPositionFile {
                 }
                 Self::resume(&path, recorded).map_err(|error| failed("open", &path, &error))
             }
-            // This is the first start, or the first start was interrupted.
+            // There is neither a database nor a valid `SYNCED` file: the store is new, or its creation was interrupted.
             None if !has_database => Self::create(folder, &path).map_err(|error| failed("create", &path, &error)),
             None => Err(EngineError::Damaged(format!(
                 "{} is missing or torn, so nothing shows that the database beside it is whole",
@@ -75,7 +77,8 @@ impl SyncedPositionFile {
         }
     }
 
-    /// Fails if the last WAL record, `latest`, is before the recorded synced position.
+    /// Fails if the WAL has lost synced records, that is, if its last record number `latest` is lower than the number
+    /// in the `SYNCED` file.
     pub fn check(&self, latest: u64) -> Result<(), EngineError> {
         let recorded = self.recorded.sequence;
         if latest < recorded {
@@ -98,12 +101,13 @@ impl SyncedPositionFile {
 
     fn resume(path: &Path, recorded: Synced) -> io::Result<Self> {
         let file = OpenOptions::new().write(true).open(path)?;
-        // Sync once per process, so that the position written by the previous process is durable.
+        // The previous process updated the file without syncing it. Sync once at startup to make that update durable.
         file.sync_data()?;
         Ok(SyncedPositionFile { file, recorded })
     }
 
-    /// Creates the file durably before the database exists, so a database without this file has lost it.
+    /// Creates and syncs the `SYNCED` file before the database is created. If a database is later found without the
+    /// file, the file must have been lost.
     fn create(folder: &Path, path: &Path) -> io::Result<Self> {
         let file = OpenOptions::new().write(true).create(true).truncate(true).open(path)?;
         let recorded = Synced::default();
@@ -114,7 +118,7 @@ impl SyncedPositionFile {
     }
 }
 
-/// Reads the file's content, which may be incomplete.
+/// Reads up to `RECORD_BYTES` bytes of the `SYNCED` file. Returns fewer bytes if the file is shorter.
 fn read(file: &File) -> io::Result<Vec<u8>> {
     let mut record = vec![0; RECORD_BYTES];
     let mut length = 0;

@@ -1,7 +1,7 @@
 //! The write-ahead log (WAL) of the whole store, which holds every write batch in order.
 //!
-//! The log is divided into *segments*, written to three files in rotation. The files are recycled, because a growing
-//! file needs new memory pages and disk blocks for every write (docs/design/storage.md).
+//! The log is divided into *segments*, written to three files in rotation. The files are overwritten in place, because
+//! appending to a file needs new memory pages and disk blocks for every write (docs/design/storage.md).
 //!
 //! ```text
 //! segment 7 in WAL-1: [header | record | record | ... ]   being flushed
@@ -9,14 +9,16 @@
 //! segment 6 in WAL-0: [header | ...                       in SST files: segment 9 replaces it
 //! ```
 //!
-//! A segment grows until the previous one is flushed, however long that takes, so writers never wait for a flush. At
-//! most the last two segments hold unflushed records, and recovery reads only those. Checksums cover the segment and
-//! record numbers, which distinguishes a record from old data in a recycled file.
+//! The current segment keeps growing until the previous segment is flushed to SST files, so writers never wait for a
+//! flush. Only the last two segments can hold unflushed records, and recovery reads only those two. A record's checksum
+//! includes its segment number and record number. Old records in a reused file therefore fail their checksums.
 //!
-//! Records are buffered in memory until a sync. A killed process thus loses unsynced records, as a power cut does, and
-//! what remains is always a prefix of the writes. Each record also stores how many records were synced when it was
-//! written. If a later record shows that a corrupt record had been synced, a torn write cannot be the cause, and the
-//! corruption is reported as damage.
+//! Records are buffered in memory until a sync. A killed process thus loses unsynced records, as it would in a power
+//! cut. The remaining records are always a prefix of the writes.
+//!
+//! Each record also stores how many records were synced when it was written. Recovery uses this count when it finds a
+//! corrupt record. If a later record shows that the corrupt record had been synced, a torn write cannot be the cause,
+//! and the store is reported as damaged.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -37,12 +39,15 @@ mod record;
 pub const PREFIX: &str = "WAL-";
 const FILES: u64 = 3;
 
-/// Once buffered records exceed this size they are written without a sync, unless a sync is running.
+/// When the buffered records exceed this size, the writer writes them to the file without syncing it. If a sync is
+/// running, the records stay in the buffer.
 const MAX_WAITING_BYTES: usize = 4 << 20;
-/// A file that grew beyond this size while flushes lagged is truncated to it when it is recycled.
+/// Size to which a larger WAL file is truncated when a new segment reuses the file. A file grows this large only while
+/// flushes lag.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
-/// Maximum size of buffered records that are carried over into a new segment. Their checksums must be recomputed for
-/// the new segment number, which blocks writers. If more is buffered, the switch to a new segment is postponed.
+/// Maximum size of the buffered records that move into a new segment when the WAL switches segments. Writers are
+/// blocked while the checksums of those records are recomputed for the new segment number. If the buffer is larger, the
+/// switch is postponed.
 const MAX_MOVED_BYTES: usize = 32 << 20;
 
 pub struct Wal {
@@ -61,7 +66,8 @@ struct Files {
     open: [Option<File>; FILES as usize],
     /// Number of records that are in the files, synced or not.
     written: u64,
-    /// Second buffer, which receives new records while the first is written to disk.
+    /// A second record buffer. It is swapped with `Tail::waiting`, so that writers can add records while the full
+    /// buffer is written to disk.
     spare: Vec<u8>,
     /// The sync function. Tests replace it to count or delay syncs.
     sync: fn(&File) -> io::Result<()>,
@@ -69,11 +75,12 @@ struct Files {
     failed: bool,
 }
 
-/// The end of the log. Adding a record requires its lock.
+/// The end of the WAL: the current segment and the records that are still buffered. A writer locks this state to add a
+/// record.
 pub struct Tail {
     /// Header of the current segment.
     header: Header,
-    /// Number of records in all segments.
+    /// Number of records added since the store was created, including the buffered ones.
     records: u64,
     /// File offset at which the buffered records will be written.
     position: u64,
@@ -83,7 +90,8 @@ pub struct Tail {
 /// The WAL files found when a store opens.
 pub struct WalFiles {
     folder: PathBuf,
-    /// The last segment and, if recovery may need it, the previous one.
+    /// Header and path of the segments that recovery reads: the last segment, and the one before it if that may hold
+    /// unflushed records.
     segments: Vec<(Header, PathBuf)>,
 }
 
@@ -107,8 +115,9 @@ impl WalFiles {
         Ok(WalFiles { folder: folder.to_owned(), segments })
     }
 
-    /// Calls `apply` in order for every record after number `flushed`; earlier records are in SST files. Each record is
-    /// synced before it is applied. Returns the number of records ever written.
+    /// Calls `apply` in order for every record whose number is above `flushed`. The records up to `flushed` are already
+    /// in SST files. Each WAL file is synced before its records are applied. Returns the number of records written
+    /// since the store was created.
     pub fn replay(
         &self,
         flushed: u64,
@@ -123,8 +132,8 @@ impl WalFiles {
             if next.is_some_and(|end| end <= flushed) {
                 continue;
             }
-            // Sync the WAL file before replaying it. A killed process may have left its records unsynced, and the
-            // replayed writes are about to be flushed to SST files.
+            // Sync the WAL file before replaying it, because a killed process may have left records in it unsynced. The
+            // replayed writes are about to be flushed, and the SST files should not get ahead of the durable WAL.
             let synced = File::open(path).and_then(|file| file.sync_data());
             synced.map_err(|error| failed("sync", &error))?;
             let content = std::fs::read(path).map_err(|error| failed("read", &error))?;
@@ -149,16 +158,16 @@ impl WalFiles {
         Ok(flushed)
     }
 
-    /// Opens the WAL for writing, in a new segment. `records` is the number of records written so far, which must all
-    /// be flushed to SST files.
+    /// Opens the WAL for writing, in a new segment. `records` is the number of records written so far. All those
+    /// records must already be flushed to SST files.
     pub fn begin(self, records: u64) -> Result<Wal, EngineError> {
         self.begin_with_sync_function(records, File::sync_data)
     }
 
     fn begin_with_sync_function(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
-        // A crash may have kept the records of a new segment but lost its header. Those stale records are in the file
-        // that is used next. Record checksums cover the segment number, so skipping that segment's number makes them
-        // invalid.
+        // Skip `FILES` segment numbers, which selects the same file as the next number would. A crash may have left
+        // records of the next segment in that file, without the segment's header. Record checksums include the segment
+        // number, so those stale records are invalid under the higher number.
         let segment = self.segments.last().map_or(1, |(last, _)| last.segment + 1 + FILES);
         let header = Header { segment, records, needs_previous: false };
         let open = [const { None }; FILES as usize];
@@ -174,12 +183,14 @@ impl WalFiles {
 }
 
 impl Wal {
-    /// Locks the end of the log for adding a record. The holder must not wait for the disk.
+    /// Locks the end of the WAL so that the caller can add a record. The caller must not do disk I/O while it holds the
+    /// lock.
     pub fn lock_tail(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock()
     }
 
-    /// Buffers a record and returns its number. It is written to the file by the next sync at the latest.
+    /// Adds a record to the in-memory buffer and returns the record's number. The record reaches the file with the next
+    /// sync, or earlier.
     pub fn add(&self, tail: &mut Tail, batch: &[u8]) -> u64 {
         tail.records += 1;
         let synced = self.synced.load(Ordering::Relaxed);
@@ -187,12 +198,14 @@ impl Wal {
         tail.records
     }
 
-    /// Releases the lock after adding a record, and writes the buffer to the file if it is large.
+    /// Releases the lock from `lock_tail`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
+    /// file.
     pub fn unlock_tail(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);
-        // If a sync is running, leave the buffer to the next sync.
+        // A running sync holds the `files` lock. Do not wait for the lock: the next sync will write the buffered
+        // records.
         if is_much && let Some(mut files) = self.files.try_lock() {
             files.take(&self.tail)?;
         }
@@ -220,9 +233,9 @@ impl Wal {
         Ok(files.written)
     }
 
-    /// Tries to start the next segment after the last synced record, and returns true on success. Fails if records were
-    /// written to the current segment's file but not yet synced. The caller must first flush all earlier segments to
-    /// SST files, because recovery reads only the last two segments.
+    /// Tries to start a new WAL segment, and returns true on success. The new segment begins after the last synced
+    /// record. Returns false if the current segment's file holds records that are not synced yet. The caller must first
+    /// flush all segments before the current one to SST files, because recovery reads only the last two segments.
     pub fn try_start_next_segment(&self) -> bool {
         let files = self.files.lock();
         let mut tail = self.tail.lock();
@@ -239,7 +252,8 @@ impl Wal {
         true
     }
 
-    /// Leaves an empty log. All records must be synced and flushed, and no more may be added.
+    /// Starts an empty last segment, so that the next start replays nothing. All records must already be synced and
+    /// flushed to SST files. The caller must not add records afterwards.
     pub fn close(&self) -> Result<(), EngineError> {
         let (mut files, tail) = (self.files.lock(), self.tail.lock());
         let header = Header { segment: tail.header.segment + 1, records: tail.records, needs_previous: false };
@@ -254,7 +268,8 @@ impl Files {
         self.sync(header.segment)
     }
 
-    /// Writes the buffered records to the file without blocking writers. Returns their segment number.
+    /// Writes the buffered records to the current segment's file, and returns that segment's number. Writers can keep
+    /// adding records meanwhile.
     fn take(&mut self, tail: &Mutex<Tail>) -> Result<u64, EngineError> {
         let (header, position, records) = {
             let mut tail = tail.lock();
@@ -275,8 +290,8 @@ impl Files {
         Ok(header.segment)
     }
 
-    /// Writes records to a segment's file, preceded by the header if they are the segment's first. Header and records
-    /// may reach the disk in either order, because recovery ignores a segment without a header.
+    /// Writes records to a segment's file. With the segment's first records, also writes the segment's header. No sync
+    /// is needed between the two writes: if only the records reach the disk, recovery ignores them.
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
         self.with_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {
@@ -293,8 +308,8 @@ impl Files {
         self.with_file(segment, "sync", |file, sync| sync(file))
     }
 
-    /// Runs `work` on the segment's file. After one failure all later calls fail, because the files' contents are
-    /// unknown.
+    /// Runs `work` on the segment's file. Once a call has failed, the contents of the WAL files are unknown, so all
+    /// later calls fail too.
     fn with_file(
         &mut self,
         segment: u64,

@@ -1,7 +1,8 @@
 //! Tests what a store contains after a killed process or a power cut, and which stores refuse to open.
 //!
-//! A power cut is simulated by a copy of the folder during a sync: the WAL ends somewhere in the data being written,
-//! and the `SYNCED` file still describes the previous sync.
+//! To simulate a power cut during a sync, a test copies the store's folder and edits the copy. The test truncates the
+//! WAL somewhere in the data of that sync. It also restores the `SYNCED` file, which records the synced position, to
+//! its content before that sync.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::FileExt;
@@ -17,7 +18,7 @@ fn open(folder: &Path) -> Result<RocksEngine, EngineError> {
     RocksEngine::open(folder, RocksOptions::default(), Damage::unattended())
 }
 
-/// Writes `number` to two families at once.
+/// Writes `number` as a key to both the `Log` and the `State` family, in one batch.
 fn write(engine: &RocksEngine, number: u32) {
     let mut batch = WriteBatch::new();
     batch.put(Family::Log, number.to_be_bytes(), [b'l'; 100]);
@@ -25,7 +26,8 @@ fn write(engine: &RocksEngine, number: u32) {
     engine.write(batch).unwrap();
 }
 
-/// Returns how many consecutive numbers from 0 are stored. Asserts that all later ones are absent from both families.
+/// Returns how many of the numbered writes 0, 1, 2, … the store holds without a gap. Asserts that no write after the
+/// first gap is in either column family.
 fn prefix(engine: &RocksEngine, written: u32) -> u32 {
     let present = |family, number: u32| engine.get(family, &number.to_be_bytes()).unwrap().is_some();
     let kept = (0..written).find(|number| !present(Family::Log, *number)).unwrap_or(written);
@@ -74,7 +76,7 @@ fn flip_bit(folder: &Path, position: u64) {
     file.write_all_at(&byte, position).unwrap();
 }
 
-/// A running store with two syncs of 50 batches each. Tests simulate a power cut during the second sync.
+/// An open store that has twice written 50 batches and synced them. Tests simulate a power cut during the second sync.
 struct Running {
     folder: TempDir,
     engine: RocksEngine,
@@ -133,7 +135,8 @@ fn power_cut_keeps_a_prefix_of_writes_including_all_synced_ones() {
     assert!(kept.is_sorted(), "{kept:?}");
 }
 
-/// Even with segment switches and flushes in between, all families recover to the same write.
+/// Kills the store at many points between WAL segment switches and flushes. After recovery, all column families must
+/// end at the same write.
 #[test]
 fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
     let folder = tempfile::tempdir().unwrap();
@@ -143,7 +146,8 @@ fn store_killed_after_flushes_recovers_a_prefix_of_writes() {
     let mut synced = 0;
     for number in 0..400 {
         write(&engine, number);
-        // A new WAL segment starts only at a sync. Sync irregularly, so that some segments grow long.
+        // Sync at irregular intervals, so that some WAL segments grow long. The engine starts a new segment only during
+        // a sync.
         if number % 100 < 50 && number % 23 == 0 {
             engine.sync().unwrap();
             synced = number + 1;
@@ -195,7 +199,8 @@ fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
     assert!((50..100).contains(&kept), "{kept}");
 }
 
-/// After a power cut, the `SYNCED` file may be half a minute out of date.
+/// The `SYNCED` file is not synced after each update, so after a power cut it may be half a minute out of date. Later
+/// WAL records must then prove that a corrupt record had been synced.
 #[test]
 fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
     let running = Running::new();

@@ -1,8 +1,8 @@
 //! Tests that a store with a corrupt file never serves wrong data.
 //!
-//! Each file of a killed store is corrupted in turn by flipping bits, truncating it and deleting it. The store must
-//! then either report damage, on open or on read, or hold exactly the synced data. Unsynced writes are tested in
-//! `crash`.
+//! The tests start from the files that a killed process left. They corrupt one file at a time, by flipping bits in it,
+//! truncating it or deleting it. The store must either hold exactly the synced data, or report damage when it is opened
+//! or read. Unsynced writes are tested in `crash.rs`.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -24,8 +24,8 @@ struct Sample {
     synced: Contents,
 }
 
-/// Returns options with short WAL segments, to cause flushes. Compaction is in effect disabled, because it could
-/// replace the file that a test has corrupted.
+/// Returns options with small WAL segments, so that flushes are frequent. The compaction triggers are too high to be
+/// reached, because a compaction could replace the file that a test has corrupted.
 fn options() -> RocksOptions {
     RocksOptions {
         segment_size_bytes: 64 << 10,
@@ -57,7 +57,8 @@ impl Sample {
     fn new() -> Sample {
         let running = empty_folder();
         let mut synced = Contents::new();
-        // Simulate two earlier processes that used the store. Each flushes all its writes when the engine is dropped.
+        // Open, write and close the store twice, as two earlier processes would have. Closing flushes all writes, so
+        // each round leaves SST files.
         for process in 0..2 {
             let engine = open(running.path()).1.unwrap();
             write(&engine, process * 200..process * 200 + 200, &mut synced);
@@ -67,8 +68,8 @@ impl Sample {
         install(&engine, &mut synced);
         let before = tables(&engine);
         write(&engine, 400..800, &mut synced);
-        // The WAL segment is full, so this sync starts a flush. Wait for the new SST files and sync again, so that the
-        // recorded manifest includes them.
+        // The WAL segment is full, so this sync starts a flush. Wait for the new SST files. Then sync again, so that
+        // the manifest length in the `SYNCED` file covers those SST files.
         engine.sync().unwrap();
         let begun = Instant::now();
         while tables(&engine).iter().zip(&before).any(|(now, before)| now == before) {
@@ -92,7 +93,8 @@ impl Sample {
         fs::metadata(self.folder.path().join(file)).unwrap().len()
     }
 
-    /// Corrupts a copy of the store and returns true if that was detected. Panics on wrong or missing data.
+    /// Applies `damage` to `file` in a copy of the store, and reads all data. Returns true if the engine detected the
+    /// corruption. Panics if the engine returned wrong data or lost data without an error.
     fn notices(&self, file: &Path, damage: &Inflicted) -> bool {
         let copy = copy(self.folder.path());
         damage.inflict(&copy.path().join(file));
@@ -100,7 +102,7 @@ impl Sample {
         let (verdict, engine) = open(copy.path());
         let engine = match engine {
             Ok(engine) => engine,
-            // On open, damage is reported only through the returned error.
+            // `open` signals corruption only by its error, so do not expect a report in `verdict`.
             Err(EngineError::Damaged(_)) => return true,
             Err(other) => panic!("{}: {other}", what()),
         };
@@ -206,7 +208,8 @@ fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>, contents: &mut Con
     for number in numbers {
         write_numbered_key(engine, Family::Log, number, contents);
         write_numbered_key(engine, Family::State, number, contents);
-        // Overwrite one key repeatedly, to detect an old value reappearing from an older SST file.
+        // Overwrite the same key each time. If the store silently lost its newest SST file, an older value of this key
+        // would reappear, and the test would notice.
         let mut batch = WriteBatch::new();
         batch.put(Family::Node, b"newest", number.to_be_bytes());
         engine.write(batch).unwrap();
@@ -214,7 +217,7 @@ fn write(engine: &RocksEngine, numbers: std::ops::Range<u32>, contents: &mut Con
     }
 }
 
-/// Replaces a range twice, so that the second replacement shadows keys of the first.
+/// Replaces one key range twice by ingesting SST files. The second set of files must hide the keys of the first set.
 fn install(engine: &Arc<RocksEngine>, contents: &mut Contents) {
     let range = KeyRange { from: vec![2], to: vec![2, 0xff] };
     for round in 0..2u32 {
@@ -272,8 +275,8 @@ fn corrupt_sst_file_is_detected() {
         for damage in cuts(length, 3) {
             assert!(sample.notices(&file, &damage), "{}: {damage:?}", file.display());
         }
-        // Some bytes of an SST file only speed up reads and do not affect the data. So not every flipped bit is
-        // detected.
+        // The engine need not detect every flipped bit. Some bytes of an SST file only speed up reads, and corrupting
+        // them changes no data.
         let noticed = flips(length, 12).filter(|damage| sample.notices(&file, damage)).count();
         assert!(noticed >= 12, "{}: {noticed} flips were noticed", file.display());
     }
@@ -282,7 +285,8 @@ fn corrupt_sst_file_is_detected() {
 #[test]
 fn corrupt_wal_never_loses_synced_data_silently() {
     let sample = Sample::new();
-    // Corruption of records that are already flushed, or of old data in a recycled file, may go undetected.
+    // Count the detected corruptions per WAL file. The engine may miss corruption in bytes that recovery does not need:
+    // records that are already flushed, and leftovers in a reused file.
     let noticed = sample.files("WAL-").into_iter().map(|file| {
         let length = sample.length(&file);
         let damages = cuts(length, 30).chain(flips(length, 90)).chain([Inflicted::Removed]);
@@ -343,15 +347,17 @@ fn corruption_found_by_compaction_fails_the_next_write() {
     let (begun, mut damaged, mut number) = (Instant::now(), false, 0u32);
     let refused = loop {
         assert!(begun.elapsed() < Duration::from_secs(20), "no compaction met the damage");
-        // The same keys again and again: their files overlap and must be compacted.
+        // Keep overwriting the same 300 keys, so that the SST files overlap and RocksDB has to read them in a
+        // compaction.
         let mut batch = WriteBatch::new();
         batch.put(Family::State, (number % 300).to_be_bytes(), value(number));
         number += 1;
         if let Err(refused) = engine.write(batch).and_then(|()| engine.sync()) {
             break refused;
         }
-        // Each flush creates two SST files, and the newest may be incomplete. Wait for four, then corrupt the larger of
-        // the first two.
+        // Each flush creates two SST files: one for `State`, and a small one for the WAL record number. The newest file
+        // may still be incomplete, so wait until four exist. Then corrupt the first `State` file, which is the larger
+        // of the first two.
         if !damaged && let [first, second, _, _, ..] = &files(folder.path(), ".sst")[..] {
             let state = [first, second].map(|name| folder.path().join(name));
             let state = state.iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();
@@ -367,7 +373,8 @@ fn corruption_found_by_compaction_fails_the_next_write() {
 fn unreadable_file_is_not_reported_as_damage() {
     let sample = Sample::new();
     let copy = copy(sample.folder.path());
-    // Replace the file with a folder, which makes reading fail even for root.
+    // Make RocksDB's `CURRENT` file unreadable by replacing it with a folder. Unlike file permissions, this also works
+    // when the test runs as root.
     let current = copy.path().join("CURRENT");
     fs::remove_file(&current).unwrap();
     fs::create_dir(&current).unwrap();

@@ -16,7 +16,8 @@ fn store() -> impl Fn() -> Arc<dyn Engine> {
 
 conclave_testkit::engine_suite!(store);
 
-/// Runs the staging tests with settings that split each staged range into many SST files.
+/// Runs the tests of atomic range replacement with small size limits, so that a large range is split into many SST
+/// files.
 mod many_staged_files {
     use super::*;
 

@@ -1,13 +1,14 @@
 //! An atomic batch of writes.
 //!
-//! The operations are stored consecutively in one buffer: a command writes about five small pairs, and two allocations
-//! for each would cost more than copying. Large values are referenced, not copied ([`WriteBatch::put_shared`]).
+//! All operations are copied into one buffer. A typical command writes about five small key-value pairs, and copying
+//! those is cheaper than allocating each key and value separately. Large values can be referenced instead of copied
+//! ([`WriteBatch::put_shared`]).
 
 use bytes::Bytes;
 
 use crate::{Family, KeyRange};
 
-/// One write of a batch, borrowed from it.
+/// One operation of a [`WriteBatch`]. Its keys and value are borrowed from the batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation<'a> {
     Put {
@@ -36,7 +37,7 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Key and value, if it is a put.
+    /// Returns the key and value if this operation is a put.
     pub fn as_put(&self) -> Option<(&'a [u8], &'a [u8])> {
         match *self {
             Operation::Put { key, value, .. } => Some((key, value)),
@@ -44,7 +45,8 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Bytes of the operation's key and value, or of both ends of its range.
+    /// Returns the size of the operation's key and value in bytes. For a range deletion, returns the size of the start
+    /// and end keys.
     pub fn bytes(&self) -> usize {
         match self {
             Operation::Put { key, value, .. } => key.len() + value.len(),
@@ -54,15 +56,17 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// Operations in order; a later one on the same key wins.
+/// A list of operations that are applied in order. If two operations write the same key, the later one wins.
 ///
-/// A key, a value and an end of a range are each shorter than 4 GiB; a longer one panics.
+/// Adding a key, value or range bound of 4 GiB or more panics.
 #[derive(Debug, Clone, Default)]
 pub struct WriteBatch {
-    /// Encoded operations: each is a header ([`HEADER_BYTES`]) followed by two byte strings.
+    /// The encoded operations. Each has a header of [`HEADER_BYTES`] and two byte strings: key and value, or the start
+    /// and end of a range.
     records: Vec<u8>,
     operations: usize,
-    /// Values of the [`Kind::SharedPut`] records, in their order.
+    /// The large values that are referenced instead of copied: one for each [`Kind::SharedPut`] operation, in the same
+    /// order.
     shared: Vec<Bytes>,
     shared_bytes: usize,
 }
@@ -78,7 +82,8 @@ impl Eq for WriteBatch {}
 /// Minimum value size at which keeping a reference is cheaper than copying.
 const SHARED_VALUE_BYTES: usize = 2 << 10;
 
-/// Kind, family, and the little-endian `u32` lengths of the two byte strings that follow.
+/// Size of an encoded operation's header. The header holds the operation's kind, its column family, and the lengths of
+/// its two byte strings as little-endian `u32`.
 const HEADER_BYTES: usize = 10;
 
 #[derive(Clone, Copy)]
@@ -100,7 +105,8 @@ impl WriteBatch {
         WriteBatch { records: Vec::with_capacity(bytes), ..WriteBatch::default() }
     }
 
-    /// Reserves space for deletes and [`WriteBatch::put_shared`] calls, given each one's key and value lengths.
+    /// Reserves buffer space for upcoming deletes and [`WriteBatch::put_shared`] calls. `lengths` yields the key length
+    /// and value length of each operation.
     pub fn reserve(&mut self, lengths: impl Iterator<Item = (usize, usize)>) {
         let record_bytes = |(key, value)| HEADER_BYTES + key + if value < SHARED_VALUE_BYTES { value } else { 0 };
         self.records.reserve(lengths.map(record_bytes).sum());
@@ -124,7 +130,8 @@ impl WriteBatch {
         self.push(Kind::Delete, family, key.as_ref(), &[]);
     }
 
-    /// Deletes a whole range. For rare, large deletions only: many small range tombstones slow every read.
+    /// Deletes all keys in `range`. Use it only for rare, large deletions, because each call leaves a range tombstone,
+    /// and many range tombstones slow down every read.
     pub fn delete_range(&mut self, family: Family, range: KeyRange) {
         self.push(Kind::DeleteRange, family, &range.from, &range.to);
     }

@@ -1,30 +1,31 @@
-//! Reports physical corruption of a store to the store's owner, once.
+//! Reports physical corruption of a store to the host that owns the store. Only the first report is passed on.
 //!
-//! A damaged store must not vote, lead or serve, because any of its data may be wrong. So one report marks the whole
-//! store, and the owner replaces it. A reader that finds damage only reports it and returns an error.
+//! If one part of a store is corrupt, any of its data may be wrong, so its replicas must not vote, lead or serve. One
+//! report therefore marks the whole store as damaged, and the host replaces the store. Code that finds corruption only
+//! reports it and returns an error.
 //!
 //! Only physical damage is reported here, such as a wrong checksum or a missing file. Data that is intact but invalid
-//! was written that way on every replica. It stops only its own replica, because otherwise one bug would discard all
-//! copies at once.
+//! is not reported, because every replica has written the same invalid data. Reporting it would make all hosts discard
+//! their stores at once, because of one bug. Invalid data stops only the replica that it belongs to.
 
 use std::sync::{Arc, OnceLock};
 
 use crate::EngineError;
 
-/// Collects the damage reports of one store.
+/// Receives the reports that a store is corrupt, and keeps the first one.
 pub struct Damage {
     first: OnceLock<String>,
     on_first: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Damage {
-    /// Creates a collector that calls `on_first` with the first report, on the reporting thread. The callback should
-    /// persist the finding and then end the process.
+    /// Creates a `Damage` that calls `on_first` with the first corruption report, on the reporting thread. The callback
+    /// should record on disk that the store is damaged, and then end the process.
     pub fn new(on_first: impl Fn(&str) + Send + Sync + 'static) -> Arc<Damage> {
         Arc::new(Damage { first: OnceLock::new(), on_first: Box::new(on_first) })
     }
 
-    /// Creates a collector without a callback. The store's owner must poll for the report.
+    /// Creates a `Damage` without a callback. The caller must poll `reported` to learn of corruption.
     pub fn unattended() -> Arc<Damage> {
         Damage::new(|_| {})
     }
@@ -40,7 +41,7 @@ impl Damage {
         }
     }
 
-    /// Returns `result` unchanged, after reporting it if it is a damage error.
+    /// Returns `result` unchanged. If `result` is an `EngineError::Damaged`, first reports the store as damaged.
     pub fn reporting<T>(&self, result: Result<T, EngineError>) -> Result<T, EngineError> {
         if let Err(EngineError::Damaged(reason)) = &result {
             self.report(reason);
@@ -48,7 +49,7 @@ impl Damage {
         result
     }
 
-    /// The first report, if there was one.
+    /// Returns the reason given in the first corruption report, if there was a report.
     pub fn reported(&self) -> Option<&str> {
         self.first.get().map(String::as_str)
     }

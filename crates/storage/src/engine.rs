@@ -11,7 +11,7 @@ use crate::{Damage, WriteBatch};
 pub enum Family {
     /// Raft log entries, votes and log metadata.
     Log,
-    /// State of all groups.
+    /// The state machine data of all Raft groups.
     State,
     /// This node's identity and the list of replicas that it hosts.
     Node,
@@ -36,19 +36,22 @@ pub struct KeyRange {
     pub to: Vec<u8>,
 }
 
-/// Error of a storage operation. After `Io` from `sync` the state of the files is unknown, and the process must stop.
+/// Error of a storage operation. If `sync` fails with `Io`, it is unknown which writes are on disk, and the process
+/// must stop.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum EngineError {
     #[error("storage i/o failed: {0}")]
     Io(String),
-    /// Physical corruption: the data read differs from the data written. The finder reports it to [`Engine::damage`].
+    /// Physical corruption: the data read differs from the data written. The code that detects the corruption reports
+    /// it to [`Engine::damage`].
     #[error("stored data is damaged: {0}")]
     Damaged(String),
     /// The data is intact but cannot be decoded: a newer version or a bug wrote it. The store does not count as
     /// damaged, because rebuilding it from other replicas would bring back the same data.
     #[error("stored data has a form that this version does not know: {0}")]
     Foreign(String),
-    /// A key put into a [`Staging`] is out of order or out of range. Nothing was changed.
+    /// A key passed to [`Staging::put`] is not in ascending order, or is outside the range being replaced. The staged
+    /// data is unchanged.
     #[error("a pair cannot be staged: {0}")]
     Misplaced(&'static str),
     #[error("the data folder cannot be opened: {0}")]
@@ -61,10 +64,10 @@ pub type Pairs<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), EngineError>
 pub trait EngineView: Send + Sync {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError>;
 
-    /// The pairs of a range in ascending key order.
+    /// Returns the key-value pairs in `range`, in ascending key order.
     fn scan(&self, family: Family, range: KeyRange) -> Pairs<'_>;
 
-    /// The pairs of a range in descending key order.
+    /// Returns the key-value pairs in `range`, in descending key order.
     fn scan_back(&self, family: Family, range: KeyRange) -> Pairs<'_>;
 
     /// Same as [`scan`](EngineView::scan), but does not fill the cache. For large one-time reads.
@@ -73,57 +76,63 @@ pub trait EngineView: Send + Sync {
     }
 }
 
-/// One node's store. Calls block; callers choose the thread.
+/// The key-value store of one node. All methods may block, so the caller must run them on a thread that is allowed to
+/// block.
 pub trait Engine: EngineView + 'static {
-    /// Writes a batch atomically, after all earlier batches; readable on return, durable only after `sync`. Waits for other
-    /// writes, but never for the disk.
+    /// Writes a batch atomically, after all earlier batches. The batch is readable when the call returns, but durable
+    /// only after `sync`. The call waits for concurrent writes, but never for the disk.
     fn write(&self, batch: WriteBatch) -> Result<(), EngineError>;
 
-    /// Returns the write pressure from the flush and compaction backlog: 0 means none, and at 1 or more writes should
-    /// stop. The engine still accepts every write, so callers must apply the backpressure.
+    /// Returns the write pressure, a measure of how far flushes and compactions are behind. At 0, writes need no
+    /// throttling. At 1 or more, writes should stop. The engine accepts every write regardless, so callers must apply
+    /// the backpressure.
     fn pressure(&self) -> f64 {
         0.0
     }
 
-    /// On return everything written before the call survives a power cut.
+    /// Makes all writes before this call durable, so that they survive a power cut.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Starts freeing the disk space of deleted data in the background, if there is enough to free. Does not block
-    /// reads or writes.
+    /// Starts freeing the disk space of deleted data in the background, unless only little data was deleted. Does not
+    /// block reads or writes.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }
 
-    /// Starts collecting new contents that will atomically replace `range`. The range's end must not be a key that
-    /// could ever be stored, because an engine may treat the end as inclusive when it checks for overlaps.
+    /// Starts collecting the key-value pairs that will atomically replace the contents of `range`. `range.to` must be a
+    /// key that is never stored. The reason is that an engine may treat `range.to` as part of the range when it checks
+    /// for overlaps.
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError>;
 
-    /// A view that later writes do not change. Holding one for long keeps old data on disk.
+    /// Returns a snapshot, which later writes do not change. While the snapshot is held, the old data that it reads
+    /// stays on disk.
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView>;
 
-    /// Returns the collector to which readers report corrupt data. The engine reports the corruption that it finds
-    /// itself.
+    /// Returns the object that receives corruption reports for this store. Callers report the corruption that they find
+    /// in values. The engine reports the corruption that the engine finds.
     fn damage(&self) -> &Damage;
 
-    /// Counters since the engine was opened.
+    /// Returns the engine's statistics, counted since the engine was opened.
     fn stats(&self) -> EngineStats;
 }
 
-/// Staged new contents of a key range. Invisible until installed, and discarded on drop or after a crash.
+/// Collects the new contents of a key range. Readers see the new contents only after `install`. A drop or a crash
+/// before `install` discards them.
 pub trait Staging: Send {
-    /// Adds a pair. Keys must ascend and be within the range. Any other key is rejected without affecting the staged
-    /// data.
+    /// Adds a key-value pair. Keys must be added in ascending order and lie within the range being replaced. A key that
+    /// breaks either rule is rejected, and the pairs added earlier are kept.
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), EngineError>;
 
-    /// Atomically replaces the range with the staged pairs. On return they are durable, and so are all earlier writes.
-    /// Readers and crash recovery see either the whole old range or the whole new one. Existing views keep the old one.
+    /// Atomically replaces the key range with the staged key-value pairs. When the call returns, those pairs and all
+    /// earlier writes are durable. Readers and crash recovery see either the whole old range or the whole new range.
+    /// Snapshots taken earlier keep seeing the old range.
     ///
-    /// There must be no concurrent writes to the range. After an error the state of the files is unknown, as after a
-    /// failed `sync`.
+    /// There must be no concurrent writes to the range. After an error it is unknown which writes are on disk, as after
+    /// a failed `sync`.
     fn install(self: Box<Self>) -> Result<(), EngineError>;
 }
 
-/// Engine statistics since it was opened.
+/// Statistics of an engine, counted since the engine was opened.
 #[derive(Debug, Clone, Default)]
 pub struct EngineStats {
     pub syncs: u64,

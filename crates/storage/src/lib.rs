@@ -1,8 +1,8 @@
 //! The storage engine interface that hosts use, and an in-memory engine for simulation and fast tests.
 //!
-//! The interface guarantees what RocksDB with one write-ahead log does: batches are atomic and ordered, and a crash
-//! leaves a prefix of them that includes everything written before the last `sync`. This crate must not know Raft,
-//! rooms or gRPC. Start with [`engine`].
+//! The interface gives the same guarantees as RocksDB with one write-ahead log. Batches are atomic and ordered. A crash
+//! keeps a prefix of the batches, which includes every batch written before the last `sync`. This crate must not know
+//! Raft, rooms or gRPC. Start with [`engine`].
 
 pub mod batch;
 pub mod damage;

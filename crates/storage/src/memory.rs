@@ -1,11 +1,14 @@
 //! An in-memory engine that can simulate crashes.
 //!
-//! Each key keeps the versions that may still be needed: those that a live view reads, and those since the last `sync`,
-//! because a crash may roll back to any of them. One ordered list records all changes. A crash undoes changes from its
-//! end and garbage collection removes them from its front, so neither scans the families.
+//! Each key keeps the old values (versions) that may still be needed:
+//! - the versions that an open snapshot reads
+//! - the versions since the last `sync`, because a crash may roll back to any of them
 //!
-//! The *floor* is the oldest sequence number still needed. Invariant: only a key's first version can be at or below the
-//! floor, and the first version is never a deletion.
+//! One list records, oldest first, which key each batch changed. A crash undoes the changes at the end of that list.
+//! Garbage collection processes the changes at the front. Neither operation has to scan all keys.
+//!
+//! The *floor* is the oldest batch sequence number that a snapshot or a crash still needs. Invariant: each key has at
+//! most one version at or below the floor, and a key's oldest version is never a deletion.
 //!
 //! A store that is never synced keeps every change.
 
@@ -22,7 +25,8 @@ use crate::{
     StagedKeyValidator, Staging, WriteBatch,
 };
 
-/// Number of pairs that a scan copies per lock acquisition. Balances locking cost against blocking writers.
+/// Number of key-value pairs that a scan copies each time it takes the store's lock. A larger number means less
+/// locking, but blocks writers for longer.
 const SCAN_CHUNK: usize = 128;
 
 /// An in-memory [`Engine`]. Data lasts as long as the engine, and [`crash`](MemoryEngine::crash) discards unsynced
@@ -59,8 +63,9 @@ impl MemoryEngine {
         self.crash_keeping(0);
     }
 
-    /// Simulates a crash that keeps the first `batches` unsynced batches, since the operating system may have stored
-    /// any prefix. `usize::MAX` keeps all of them, as when only the process is killed.
+    /// Simulates a crash that keeps the first `batches` unsynced batches and loses the rest. In a real power cut, any
+    /// prefix of the unsynced batches may have reached the disk. `usize::MAX` keeps all batches, as when only the
+    /// process is killed.
     pub fn crash_keeping(&self, batches: usize) {
         self.store.lock().crash_keeping(batches as u64);
     }
@@ -147,10 +152,11 @@ impl Engine for MemoryEngine {
     }
 }
 
-/// Staging for the memory engine: one batch, written and synced on install.
+/// Collects the new contents of a key range in one batch. `install` writes and syncs that batch.
 struct MemoryStaging {
     engine: Arc<MemoryEngine>,
-    /// The store's crash count when staging began. Installing fails after a further crash.
+    /// The store's number of simulated crashes when this value was created. `install` fails if the store has crashed
+    /// since.
     crashes: u64,
     family: Family,
     order: StagedKeyValidator,
@@ -213,7 +219,8 @@ enum Direction {
     Descending,
 }
 
-/// The pairs of a range as of one moment, copied a chunk at a time.
+/// Iterates over the key-value pairs of a range as they were at one version of the store. Copies the pairs out of the
+/// store in chunks.
 struct Scan<'a> {
     engine: &'a MemoryEngine,
     moment: StoreVersion,
@@ -224,7 +231,8 @@ struct Scan<'a> {
     to: Bytes,
     chunk: VecDeque<(Bytes, Bytes)>,
     finished: bool,
-    /// Keeps the scanned versions alive, for a scan that does not belong to a view.
+    /// Prevents the values that this scan reads from being garbage collected. A scan of a snapshot needs no pin of its
+    /// own, because the snapshot holds one.
     pin: Option<ScanPin<'a>>,
 }
 
@@ -241,7 +249,8 @@ impl<'a> Scan<'a> {
             moment,
             family,
             direction,
-            // `BTreeMap::range` panics on an inverted range, whereas a scan of one is empty.
+            // A scan of an empty or inverted range returns nothing. Mark it as finished now, because `BTreeMap::range`
+            // would panic on an inverted range.
             finished: range.from >= range.to,
             from: Bound::Included(range.from.into()),
             to: range.to.into(),
@@ -302,13 +311,14 @@ impl Drop for ScanPin<'_> {
 struct Store {
     /// One map for each family.
     families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
-    /// Changes that are unsynced or newer than some open view, oldest first. A crash may undo the unsynced ones.
+    /// The key changes whose previous values are still needed, oldest first. A previous value is needed while a crash
+    /// can undo the change, or while a snapshot from before the change is open.
     changes: VecDeque<Change>,
     /// Sequence number of the newest batch. Each batch increments it.
     written: u64,
     /// Sequence number of the last synced batch.
     synced: u64,
-    /// Number of views and scans that read at each sequence number.
+    /// For each batch sequence number, the number of open snapshots and scans that read the store as of that batch.
     pins: BTreeMap<u64, usize>,
     crashes: u64,
     stats: EngineStats,
@@ -338,7 +348,7 @@ impl Versions {
         }
     }
 
-    /// Drops the versions that are invisible at sequence number `floor` and above.
+    /// Drops the key's old values that no reader at sequence number `floor` or later can see.
     fn drop_versions_below(&mut self, floor: u64) {
         let visible = self.0.iter().rposition(|(written, _)| *written <= floor);
         self.0.drain(..visible.unwrap_or(0));
@@ -444,7 +454,7 @@ impl Store {
         if crashes == self.crashes { Ok(()) } else { Err(EngineError::Io("the store crashed meanwhile".to_owned())) }
     }
 
-    /// Keeps the newest state readable until it is unpinned.
+    /// Protects the store's current values from garbage collection, until `unpin` is called with the returned version.
     fn pin(&mut self) -> StoreVersion {
         let moment = self.newest();
         *self.pins.entry(moment.sequence).or_default() += 1;
@@ -464,7 +474,7 @@ impl Store {
         }
     }
 
-    /// Drops the versions that no view, scan or crash can need any more.
+    /// Drops the old values that no snapshot or scan reads, and that no simulated crash can restore.
     fn forget(&mut self) {
         let oldest_pin = self.pins.first_key_value().map_or(u64::MAX, |(sequence, _)| *sequence);
         let floor = self.synced.min(oldest_pin);
@@ -473,10 +483,10 @@ impl Store {
         }
     }
 
-    /// Applies `amend` to the versions of the changed key, and removes the key if none is left.
+    /// Calls `amend` on the list of values of the key in `change`. Removes the key if the list ends up empty.
     fn amend(&mut self, change: Change, amend: impl FnOnce(&mut Versions)) {
         let family = &mut self.families[change.family as usize];
-        // Handling an earlier change of the same key may have removed the key already.
+        // A key can have several changes, and the call for one of the others may already have removed the key.
         if let Some(versions) = family.get_mut(&change.key) {
             amend(versions);
             if versions.0.is_empty() {

@@ -1,7 +1,8 @@
-//! Scrubs a store: reads all of it once, to find corruption in cold data while other replicas are still healthy.
+//! Scrubs a store: reads all of it once, to find corruption in rarely read data while other replicas are still healthy.
 //!
-//! An engine verifies only the data it reads, and cold data may go unread for months. The store's owner calls `step`
-//! periodically. An error ends the scrub; the engine has already reported any damage.
+//! An engine verifies checksums only when it reads data, and some data may go unread for months. The host calls `step`
+//! periodically. An error ends the scrub. If the error is corruption, the engine has already reported the store as
+//! damaged.
 
 use crate::{EngineError, EngineView, Family, KeyRange};
 
@@ -30,7 +31,8 @@ impl Scrub {
         Scrub::default()
     }
 
-    /// Reads about `max_bytes` more, and returns true if data remains. Blocks in the engine.
+    /// Reads about `max_bytes` more bytes of the store, and returns true if unread data remains. Blocks the calling
+    /// thread while it reads.
     pub fn step(&mut self, engine: &dyn EngineView, max_bytes: usize) -> Result<bool, EngineError> {
         let Some((family, from)) = self.present.take() else { return Ok(false) };
         let mut read = 0;

@@ -1,8 +1,8 @@
-//! Validates staged keys: they must ascend and be within the staged range.
+//! Validates the keys that will replace a key range: they must be in ascending order and lie within that range.
 
 use crate::{EngineError, KeyRange};
 
-/// Checks the order and range of the keys put into one staging.
+/// Checks that the keys passed to one `Staging` are in ascending order and lie within the range being replaced.
 #[derive(Debug)]
 pub struct StagedKeyValidator {
     range: KeyRange,

@@ -1,7 +1,7 @@
 //! Periodically exports the metrics of all sources to an OTLP collector.
 //!
-//! A single task does this, so a hanging collector delays only the next export. Metrics are read at export time, so no
-//! backlog builds up.
+//! One background task does all exports, so an unresponsive collector delays nothing but the next export. The task
+//! reads the current metric values just before each export, so unsent values never pile up.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -63,7 +63,7 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut client = MetricsServiceClient::new(route.channel);
     let mut reached = true;
-    // Counter start times that were sent in the last successful export, with one element per metric source.
+    // For each metric source, the OTLP start times of its persistent counters, as sent in the last successful export.
     let mut taken = Vec::new();
     loop {
         let last = tokio::select! {
@@ -78,7 +78,8 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
             Ok(Err(status)) => Some(reason(&status)),
             Err(_) => Some("it took too long".to_owned()),
         };
-        // Log only when exports start to fail or recover, because a collector may be down for days.
+        // Log only the first failed export, and the first successful export after it. A collector may be down for days,
+        // and logging every failure would flood the log.
         match &failure {
             Some(reason) if reached => {
                 warn!(%reason, "metrics export failed; retrying without further warnings")
@@ -106,20 +107,22 @@ fn reason(status: &Status) -> String {
     cause.map_or_else(|| said.to_owned(), |cause| format!("{said}: {cause}"))
 }
 
-/// Reads the metrics of all sources. Also returns the start times of the counters that persist across restarts. `taken`
-/// holds the start times that the last successful export sent.
+/// Builds the export request from the current metrics of all sources. Also returns the OTLP start times of the counters
+/// that persist across restarts. `taken` holds the start times that the last successful export sent, which this export
+/// repeats.
 fn gather(
     sources: &Sources,
     start: SystemTime,
     taken: &[StartTimes],
 ) -> (ExportMetricsServiceRequest, Vec<StartTimes>) {
-    // Read the sources outside the lock, because a source may be slow.
+    // Clone the list of sources, so that its lock is not held while a slow source is read.
     let sources = sources.lock().clone();
     let none = StartTimes::new();
     let read = |(index, (identity, source)): (usize, &(Identity, Arc<dyn Source>))| {
         let figures = Figures::of(&**source);
         let now = SystemTime::now();
-        // `index` refers to the same source as in the last export, because sources are never removed.
+        // Sources are only ever appended, so `taken[index]` holds this source's start times from the last successful
+        // export.
         let persistent = start_times(&figures, taken.get(index).unwrap_or(&none), now);
         (otlp::metrics(identity, &figures, Times { start, persistent: &persistent, now }), persistent)
     };

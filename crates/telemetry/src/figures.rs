@@ -1,4 +1,5 @@
-//! Point-in-time metric values, collected from sources for both the Prometheus page and OTLP.
+//! Current metric values, collected from the components that report them. Both the Prometheus `/metrics` page and the
+//! OTLP export use these values.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +18,7 @@ impl<F: Fn(&mut Figures) + Send + Sync> Source for F {
     }
 }
 
-/// The metric values of one process or role.
+/// The current metric values of one process, or of one host or gateway within a process.
 #[derive(Debug, Default)]
 pub struct Figures(BTreeMap<&'static str, Family>);
 

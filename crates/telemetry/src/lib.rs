@@ -1,12 +1,13 @@
 //! Metrics, traces and logs of hosts and gateways. Wraps OpenTelemetry for the other crates.
 //!
-//! Every metric is defined in the registry, [`metrics`]. Components update [`instruments`], or report values on request
-//! as a [`Source`]. The same [`figures`] (metric values) feed the Prometheus [`page`] and the OTLP export. [`trace`]
-//! propagates a call's trace context and names its spans. [`start()`] starts logs, traces and metrics according to
-//! [`settings`].
+//! - [`metrics`] is the registry, which defines every metric.
+//! - Components update the counters and histograms in [`instruments`], or report values on request as a [`Source`].
+//! - [`figures`] holds the current metric values, for both the Prometheus [`page`] and the OTLP export.
+//! - [`trace`] propagates a call's trace context and names its spans.
+//! - [`start()`] starts logs, traces and metrics according to [`settings`].
 //!
-//! Nothing here blocks on a collector, and nothing is sent unless one is configured. This crate must not know what its
-//! metrics mean, nor depend on any other Conclave crate.
+//! No code in this crate blocks on an OTLP collector. Nothing is exported unless a collector is configured. This crate
+//! must not know what its metrics mean, nor depend on any other Conclave crate.
 
 mod export;
 pub mod figures;

@@ -48,7 +48,7 @@ where
     }
 }
 
-/// Trace and span id of the current span, if its trace is sampled.
+/// Trace id and span id to add to a log line. They come from the current span, and exist only if its trace is sampled.
 #[derive(Debug, Serialize)]
 struct Ids {
     trace_id: String,
@@ -145,7 +145,7 @@ mod tests {
         }
     }
 
-    /// Logs one line outside a trace and one inside, and returns both in `format`.
+    /// Logs one event outside a trace and one inside a trace. Returns the two log lines, formatted as `format`.
     fn logged(format: LogFormat) -> Vec<String> {
         let sink = Sink::default();
         let writer = sink.clone();

@@ -21,7 +21,8 @@ pub enum Kind {
     /// A monotonic counter that is restored from the store, so it continues across restarts.
     PersistentCounter,
     Gauge,
-    /// A histogram with these upper bucket bounds. The bounds are integers, such as nanoseconds; see [`Unit::parts`].
+    /// A histogram with these upper bucket bounds. The bounds are integers in the unit that is recorded, for example
+    /// nanoseconds for a metric in seconds; see [`Unit::parts`].
     Histogram(&'static [u64]),
 }
 
@@ -29,7 +30,7 @@ pub enum Kind {
 pub enum Unit {
     Seconds,
     Bytes,
-    /// A number of things. The string names the thing in the singular.
+    /// A count of things. The string is the singular name of the thing counted, such as `item`.
     Count(&'static str),
 }
 
@@ -39,8 +40,8 @@ pub struct Label {
     pub values: Values,
 }
 
-/// The allowed values of a label. They never include names that clients choose, because each distinct value creates a
-/// time series.
+/// The allowed values of a label. Names that clients choose, such as room names, are never allowed. Each distinct value
+/// creates a time series, so clients could otherwise create any number of series.
 #[derive(Debug)]
 pub enum Values {
     /// Integers from 0 up to this bound, exclusive.
@@ -51,8 +52,8 @@ pub enum Values {
 }
 
 impl Metric {
-    /// Returns the Prometheus name, derived by OpenTelemetry's rules: underscores, then the unit, then `_total` on a
-    /// counter.
+    /// Returns the metric's Prometheus name. By OpenTelemetry's rules, dots become underscores, the unit is appended,
+    /// and a counter ends in `_total`.
     pub fn prometheus_name(&self) -> String {
         if let Some(known) = self.known_as {
             return known.to_owned();
@@ -83,7 +84,7 @@ impl Kind {
 }
 
 impl Unit {
-    /// Returns the unit's UCUM code, as OpenTelemetry uses it.
+    /// Returns the unit in OpenTelemetry's notation (UCUM), such as `s`, `By` or `{item}`.
     pub fn code(self) -> String {
         match self {
             Unit::Seconds => "s".to_owned(),
@@ -100,8 +101,8 @@ impl Unit {
         }
     }
 
-    /// Returns how many recorded integers make one of this unit. For seconds this is one billion, because histograms
-    /// record nanoseconds.
+    /// Returns the divisor that converts a recorded integer to this unit. For seconds the divisor is one billion,
+    /// because histograms record nanoseconds.
     pub fn parts(self) -> u64 {
         match self {
             Unit::Seconds => 1_000_000_000,

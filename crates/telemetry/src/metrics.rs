@@ -1,8 +1,8 @@
 //! The registry of all metrics that Conclave's processes expose.
 //!
-//! Code that records a metric refers to its definition here, so the metrics page, the dashboards and the reference
-//! (`docs/telemetry.md`) cannot disagree. Rooms, participants and queues are never labels, because clients can create
-//! any number of them.
+//! Each metric is defined only here. The code that records metrics, the metrics page, the dashboards and the reference
+//! (`docs/telemetry.md`) all use or are checked against these definitions. Rooms, participants and queues are never
+//! labels, because clients can create any number of them and each label value adds a time series.
 
 use crate::metric::Kind::{Counter, Gauge, Histogram, PersistentCounter};
 use crate::metric::Unit::{Bytes, Count, Seconds};
@@ -61,8 +61,8 @@ pub const CODES: [&str; 17] = [
     "UNAUTHENTICATED",
 ];
 
-/// Bucket bounds for durations, in nanoseconds. The smallest fits a sync on a fast disk, and the largest fits a call
-/// that waits for an election.
+/// Bucket bounds for durations, in nanoseconds. They range from the time of a sync on a fast disk to the time of a call
+/// that waits for a Raft election.
 const TIMES: &[u64] = &[
     250_000,
     500_000,
@@ -79,7 +79,8 @@ const TIMES: &[u64] = &[
     2_500_000_000,
     10_000_000_000,
 ];
-/// Bucket bounds for commands per log entry, up to the maximum.
+/// Bucket bounds for the number of commands in a Raft log entry. The last bound is the most commands that an entry can
+/// hold.
 const COMMANDS: &[u64] = &[1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1_024];
 
 section! { REPLICAS_OF_A_HOST "Replicas of a host":
@@ -270,7 +271,7 @@ mod tests {
             assert_eq!(name.contains("_bytes"), metric.unit == Bytes, "{name}");
             assert!(metric.meaning.ends_with('.') && !metric.meaning.contains("  "), "{name}");
             assert!(names.insert(name.clone()) && names.insert(metric.name.to_owned()), "{name} is there twice");
-            // These suffixes are reserved for the series of histograms.
+            // Prometheus appends these suffixes to the names of histograms, so no metric's own name may end in one.
             assert!(["_bucket", "_sum", "_count"].iter().all(|end| !name.ends_with(end)), "{name}");
         }
     }

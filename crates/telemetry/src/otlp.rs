@@ -20,7 +20,7 @@ use crate::start_times::StartTimes;
 /// Timestamps for OTLP data points: when each counter started, and when the values were read.
 #[derive(Debug, Clone, Copy)]
 pub struct Times<'a> {
-    /// Start time of all series except the persistent counters.
+    /// OTLP start time of all series, except for counters that keep their value across restarts.
     pub start: SystemTime,
     pub persistent: &'a StartTimes,
     pub now: SystemTime,
@@ -32,7 +32,7 @@ impl Times<'_> {
     }
 }
 
-/// Converts the metric values of one source.
+/// Converts the metric values of one source to an OTLP `ResourceMetrics` message.
 pub fn metrics(identity: &Identity, figures: &Figures, times: Times<'_>) -> ResourceMetrics {
     let scope = InstrumentationScope {
         name: "conclave".to_owned(),

@@ -42,7 +42,8 @@ struct Stat {
 
 impl Stat {
     fn parse(text: &str) -> Option<Stat> {
-        // The second field is the program's name in parentheses, which may contain any character.
+        // Split at the last `)`. The second field is the program's name in parentheses, and that name may itself
+        // contain spaces and parentheses.
         let (_, rest) = text.rsplit_once(')')?;
         let fields: Vec<&str> = rest.split_whitespace().collect();
         // `number` is the field's number in the proc(5) man page, which counts from 1. `rest` begins with field 3.

@@ -1,7 +1,7 @@
 //! Telemetry settings.
 //!
-//! A caller reads them from OpenTelemetry's environment variables ([`Settings::from_variables`]) and then overrides
-//! fields from its own configuration.
+//! A program first reads the settings from OpenTelemetry's environment variables ([`Settings::from_variables`]). It
+//! then overrides individual fields from its own configuration.
 
 mod environment;
 mod variables;
@@ -19,8 +19,8 @@ pub struct Settings {
     pub traces: Option<Collector>,
     /// Collector for metrics. `None` disables their export.
     pub metrics: Option<Collector>,
-    /// Fraction, 0 to 1, of calls for which this process starts a trace. A trace that a caller started follows the
-    /// caller's sampling decision.
+    /// Fraction of calls, from 0 to 1, for which this process starts a new trace. The fraction applies only to calls
+    /// without trace context. For the other calls, the caller has already decided whether they are traced.
     pub sampled: f64,
     /// Interval between exports of metrics. Default 60 s.
     pub metric_interval: Duration,

@@ -27,11 +27,12 @@ use crate::trace::{self, RootSampler};
 /// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
 const CONNECT_WITHIN: Duration = Duration::from_secs(5);
-/// Log target of the WebSocket library, which logs every frame at trace level. Some frames contain the access tokens of
-/// Yjs editors.
+/// Log target of the WebSocket library. Its trace-level output must never be logged: it prints every frame, and some
+/// frames contain the access tokens of Yjs editors.
 const FRAMES: &str = "tungstenite";
 
-/// Log target that logs every heartbeat and every purged entry at `info` level.
+/// Log target of openraft, which is too verbose by default: at `info` level it logs every heartbeat and every purged
+/// entry.
 const TALKATIVE: &str = "openraft";
 
 #[derive(Debug, thiserror::Error)]
@@ -42,15 +43,17 @@ pub enum StartError {
     Started(#[from] TryInitError),
 }
 
-/// Running telemetry. Dropping it without [`Telemetry::finish`] discards unsent data and does not block.
+/// Handle of the running trace and metrics exports. Dropping the handle without calling [`Telemetry::finish`] discards
+/// unsent data and does not block.
 #[must_use = "what was not sent yet is lost unless it is finished"]
 pub struct Telemetry {
     traces: Option<SdkTracerProvider>,
     metrics: Option<Exporter>,
 }
 
-/// Starts logging to standard error, and exporting to the collectors in [`Settings`]. Call it once per process, inside
-/// a tokio runtime. Only binaries should call it, because the OpenTelemetry SDK spawns a thread to send traces.
+/// Starts logging to standard error, and exporting to the collectors in [`Settings`]. Call this function once per
+/// process, inside a tokio runtime. Libraries should not call it, because it makes the OpenTelemetry SDK spawn a thread
+/// that sends traces.
 pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
     let built = settings.traces.as_ref().map(|collector| traces(&settings.identity, collector)).transpose();
     let (traces, failure) = match built {
@@ -71,11 +74,12 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
         .event_format(Lines::from(settings.log_format))
         .with_writer(std::io::stderr)
         .with_ansi(false)
-        // Do not report failures to write a log line. The report would go to the same broken stderr and cause a panic.
+        // If writing a log line to stderr fails, stay silent. `tracing_subscriber` would print the failure to the same
+        // broken stderr, and that would panic.
         .log_internal_errors(false)
         .with_filter(wanted(&settings.log)?.and(log_output_filter()));
-    // Collect the layers in a `Vec` instead of making the export layer an `Option`. With `tracing_subscriber`, a `None`
-    // layer would enable every span.
+    // Use a `Vec` of layers, which simply lacks the span export layer when export is off. An `Option` layer would not
+    // work: `tracing_subscriber` treats a `None` layer as enabling every span.
     let layers: Vec<_> = spans.into_iter().chain([logs.boxed()]).collect();
     tracing_subscriber::registry().with(layers).try_init()?;
     for ignored in &settings.ignored {
@@ -103,12 +107,12 @@ impl Telemetry {
         }
     }
 
-    /// Sends what was not sent yet, within three seconds.
+    /// Exports the remaining traces and metrics. Gives up after three seconds.
     pub async fn finish(self) {
         let traces = async {
             if let Some(provider) = self.traces {
-                // Run the shutdown on a separate thread. It blocks until the last spans are sent, and the async runtime
-                // must stay free to send them.
+                // The SDK's shutdown blocks until the last spans are sent, and sending them needs the async runtime. So
+                // run the shutdown on a separate thread, where it cannot block the runtime.
                 let ended = tokio::task::spawn_blocking(move || provider.shutdown_with_timeout(FLUSH_WITHIN)).await;
                 if !matches!(ended, Ok(Ok(()))) {
                     warn!("the last traces could not be sent");
@@ -136,14 +140,14 @@ fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, Expo
     let attributes = identity.pairs().map(|(key, value)| KeyValue::new(key.to_owned(), value.to_owned()));
     let provider = SdkTracerProvider::builder()
         .with_resource(Resource::builder_empty().with_attributes(attributes).build())
-        // Export every span that arrives here. `spans_to_export` has already done the sampling, before the spans were
-        // created.
+        // Do not sample again in the SDK. The `spans_to_export` filter has already decided which spans are created.
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_batch_exporter(exporter);
     Ok(provider.build())
 }
 
-/// Builds the log filter. Limits openraft to warnings, unless `filter` names it.
+/// Builds the log filter from the directives in `filter`. Unless `filter` mentions openraft, openraft logs only
+/// warnings and errors.
 fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
     let wanted = EnvFilter::try_new(filter)?;
     let only_warns = wanted.max_level_hint().is_some_and(|level| level <= LevelFilter::WARN);
@@ -153,9 +157,11 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
     Ok(wanted.add_directive(format!("{TALKATIVE}=warn").parse()?))
 }
 
-/// Returns the filter that selects spans for export. It passes only Conclave's own spans, and only the fraction `part`
-/// of root spans. This filter and the log filter each declare a maximum level. Without that hint, `tracing` would
-/// evaluate every log statement of any level.
+/// Returns the filter that selects spans for export. The filter passes only Conclave's own spans. Of the spans that
+/// would start a new trace, it passes only the fraction `part`.
+///
+/// This filter and the log filter must both declare their maximum level. If either did not, `tracing` would evaluate
+/// every log statement of every level.
 fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     let chooser = RootSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
@@ -171,8 +177,8 @@ fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
     .with_max_level_hint(LevelFilter::INFO)
 }
 
-/// Returns the filter for log output. It excludes the spans that are meant for export, and the WebSocket frames that
-/// [`FRAMES`] logs at trace level.
+/// Returns a filter that keeps two things out of the log: the spans that are meant for trace export, and the WebSocket
+/// frames that [`FRAMES`] logs at trace level.
 fn log_output_filter() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;

@@ -1,9 +1,11 @@
 //! Chooses the OTLP start times of persistent counters, which keep their value across restarts.
 //!
-//! OTLP assumes that a counter is 0 at its start time. If a persistent counter used the process's start time, back ends
-//! would show its whole restored value as an increase after each restart. This module therefore uses OpenTelemetry's
-//! convention for an unknown start time: the first data point starts at its own timestamp, and all later points repeat
-//! that start time.
+//! OTLP assumes that a counter is 0 at its start time. A persistent counter is not 0 when its process starts. If the
+//! process's start time were used, monitoring systems would show the whole restored value as an increase after each
+//! restart.
+//!
+//! This module therefore uses OpenTelemetry's convention for an unknown start time. The first data point uses its own
+//! timestamp as the start time. All later data points repeat that start time.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -14,8 +16,8 @@ use crate::metric::{Kind, LabelValue};
 /// Start time of each series, keyed by metric name and label values.
 pub type StartTimes = BTreeMap<(&'static str, Vec<LabelValue>), SystemTime>;
 
-/// Returns the start time of each persistent counter in `figures`. A series keeps its start time from `taken`, the last
-/// successful export. A series that is not in `taken` starts at `now`.
+/// Returns the OTLP start time of each persistent counter in `figures`. `taken` holds the start times of the last
+/// successful export. A series that is in `taken` keeps its start time. Any other series starts at `now`.
 pub fn start_times(figures: &Figures, taken: &StartTimes, now: SystemTime) -> StartTimes {
     let mut start_times = StartTimes::new();
     for family in figures.families().filter(|family| family.metric.kind == Kind::PersistentCounter) {

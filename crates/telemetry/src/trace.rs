@@ -6,8 +6,9 @@
 //! ```
 //!
 //! The context is sent as W3C Trace Context (`traceparent` and `tracestate`) in the headers of calls and of queue
-//! items. Only gateways begin traces. Hosts create spans only for sampled traces, so other calls cost just a header
-//! lookup. If trace export is off, there are no spans and a caller's headers are forwarded unchanged.
+//! items. Only gateways begin traces. A host creates spans only for calls that belong to a sampled trace. For any other
+//! call, tracing costs the host just one header lookup. If trace export is off, no spans are created, and a caller's
+//! headers are forwarded unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -28,12 +29,13 @@ use crate::metrics::CODES;
 
 /// The `tracing` target of exported spans.
 pub(crate) const TARGET: &str = "conclave_trace";
-/// The `tracing` target of root spans. Only a sampled fraction of these spans is created.
+/// The `tracing` target of spans that start a new trace. The export filter disables all but a sampled fraction of these
+/// spans.
 pub(crate) const BEGINNING: &str = "conclave_trace_beginning";
 
-/// Creates the span of a call, with the attributes of OpenTelemetry's RPC conventions (stable since version 1.45 of the
-/// conventions). The last three `rpc.` attributes come from older conventions and are kept so that existing queries
-/// still work.
+/// Creates the span of a gRPC call, with the attributes of OpenTelemetry's RPC conventions (stable since version 1.45
+/// of the conventions). `rpc.system`, `rpc.service` and `rpc.grpc.status_code` come from older conventions. They are
+/// kept so that operators' existing trace queries still work.
 ///
 /// This is a macro because a span's target must be a compile-time constant.
 macro_rules! call {
@@ -107,7 +109,8 @@ pub fn gateway_call_span(path: &str, headers: &impl Headers) -> Span {
     }
 }
 
-/// Creates the span of a call that reaches a host, or of a session frame that carries headers.
+/// Creates the span for a gRPC call or a session frame that arrives at a host. The span is disabled unless `headers`
+/// hold the context of a sampled trace.
 pub fn host_call_span(path: &str, headers: &impl Headers) -> Span {
     let caller = caller(headers).filter(is_sampled_context);
     caller.map_or_else(Span::none, |caller| with_parent_context(caller, call!(TARGET, path)))
@@ -131,7 +134,8 @@ pub fn ended(span: &Span, code: i32) {
     }
 }
 
-/// Records the delivery of a queue item as a span in its sender's trace.
+/// Adds a `deliver` span for a queue item to the trace of the client that sent the item. `headers` are the item's
+/// headers.
 pub fn delivered(headers: &impl Headers) {
     if let Some(sender) = caller(headers).filter(is_sampled_context) {
         with_parent_context(
@@ -141,18 +145,19 @@ pub fn delivered(headers: &impl Headers) {
     }
 }
 
-/// Writes a span's trace context into outgoing headers. Leaves them unchanged if the span is not part of a trace.
+/// Writes a span's trace context into outgoing headers. Leaves the headers unchanged if the span is not part of a
+/// trace.
 pub fn inject(span: &Span, headers: &mut impl Headers) {
     if !span.is_disabled() {
         TraceContextPropagator::new().inject_context(&span.context(), &mut Outgoing(headers));
     }
 }
 
-/// Traces a set of writes through their stages on a host. The stages are `queue` (waiting for a log entry), `commit`
-/// (replication) and `apply`.
+/// Holds the trace spans of a set of writes while a host processes them. Each write passes three stages, with one span
+/// each: `queue` (waiting to be put into a Raft log entry), `commit` (replication) and `apply`.
 ///
 /// Clones refer to the same writes. The span of the last stage ends when the last clone is dropped. If none of the
-/// writes is sampled, a `Passage` is empty and costs nothing.
+/// writes is traced, a `Passage` is empty and costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Passage(Option<Arc<Writes>>);
 
@@ -165,14 +170,16 @@ struct Write {
 }
 
 impl Passage {
-    /// Starts tracing a write, with the current span as the span of its call.
+    /// Starts tracing a write. The current span must be the span of the call that requested the write.
     pub fn for_current_span() -> Passage {
         Passage::of(Span::current())
     }
 
-    /// Starts tracing a write by opening its `queue` stage as a child of the span `call`.
+    /// Starts tracing a write. Opens the write's `queue` span, which covers the wait for a Raft log entry, as a child
+    /// of the span `call`.
     pub fn of(call: Span) -> Passage {
-        // Ignore spans that other libraries create for their logging.
+        // Trace the write only if `call` is one of Conclave's exported spans. It could also be a span that another
+        // library created for its logging.
         if call.is_disabled() || !call.metadata().is_some_and(|metadata| is_conclave_span_target(metadata.target())) {
             return Passage::default();
         }
@@ -181,7 +188,8 @@ impl Passage {
     }
 }
 
-/// Merges the traced writes of one log entry into one `Passage`. The merged passages are left empty.
+/// Moves the traced writes of several `Passage`s into one, for writes that share a Raft log entry. The original
+/// `Passage`s are left empty.
 impl FromIterator<Passage> for Passage {
     fn from_iter<T: IntoIterator<Item = Passage>>(passages: T) -> Self {
         let writes = passages.into_iter().filter_map(|passage| passage.0);
@@ -190,29 +198,31 @@ impl FromIterator<Passage> for Passage {
     }
 }
 
-/// Proposed log entries that contain traced writes. When an entry is applied, its spans are looked up here.
+/// The proposed Raft log entries that contain traced writes. The code that applies an entry finds the entry's spans
+/// here.
 #[derive(Debug, Default)]
 pub struct Entries {
-    /// Payload and traced writes of each entry. An entry is looked up by the memory address of its payload. Holding the
-    /// payload here keeps that address from being reused.
+    /// The payload and the traced writes of each log entry. An entry is identified by the memory address of its
+    /// payload. Holding a reference to the payload prevents another payload from being allocated at the same address.
     entries: Mutex<Vec<(Bytes, Weak<Writes>)>>,
-    /// Length of `entries`. Applying an entry reads it to skip the lock when nothing is traced.
+    /// Length of `entries`, readable without the lock. While the length is 0, applying a log entry takes no lock.
     count: AtomicUsize,
 }
 
 impl Entries {
-    /// Starts the `commit` stage when the entry is proposed to Raft.
+    /// Starts the `commit` span of each traced write in a log entry. Call this when the entry is proposed to Raft.
     pub fn committing(&self, payload: &Bytes, passage: &Passage) {
         let Some(writes) = &passage.0 else { return };
         enter(writes, "commit");
         let mut entries = self.entries.lock();
-        // Remove abandoned proposals, which are never applied.
+        // Remove the entries whose proposer has given up and dropped their spans. `applying` may never be called for
+        // them, so they would pile up.
         entries.retain(|(_, writes)| writes.strong_count() > 0);
         entries.push((payload.clone(), Arc::downgrade(writes)));
         self.count.store(entries.len(), Ordering::Relaxed);
     }
 
-    /// Starts the `apply` stage of a committed entry.
+    /// Starts the `apply` span of each traced write in the committed log entry with this payload.
     pub fn applying(&self, payload: &Bytes) {
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
@@ -229,7 +239,7 @@ impl Entries {
     }
 }
 
-/// Ends the current stage span of each write, and starts the stage `name`.
+/// Ends each write's span for its current stage, and starts a span for the next stage, `name` (`commit` or `apply`).
 fn enter(writes: &Writes, name: &str) {
     for write in &mut *writes.lock() {
         write.stage = Span::none();
@@ -271,7 +281,8 @@ impl RootSampler {
     }
 
     pub(crate) fn should_sample_next_call(&self) -> bool {
-        // Fibonacci hashing: multiples of the golden ratio are evenly distributed, and consecutive ones are far apart.
+        // Fibonacci hashing: multiplying the call counter by this constant spreads consecutive calls evenly over all
+        // `u64` values. The sampled calls are therefore not bunched together.
         const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
         let number = self.seen.fetch_add(1, Ordering::Relaxed).wrapping_mul(GOLDEN_RATIO);
         (number as f64) < self.part * u64::MAX as f64
@@ -298,7 +309,7 @@ impl Extractor for Incoming<'_> {
     }
 
     fn keys(&self) -> Vec<&str> {
-        // The W3C propagator never calls this; only propagators with dynamic header names do.
+        // The W3C propagator reads two fixed header names and never calls `keys`, so an empty list is enough.
         Vec::new()
     }
 }

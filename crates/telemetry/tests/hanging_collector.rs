@@ -1,4 +1,4 @@
-//! Tests that a collector which accepts connections but never answers blocks nothing.
+//! Tests that traced calls and shutdown do not hang when the OTLP collector accepts connections but never answers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +16,8 @@ const SOON: Duration = Duration::from_secs(9);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn unresponsive_collector_does_not_block_traced_calls() {
-    // The listener never calls `accept`, but the kernel still completes the connection.
+    // Simulate an unresponsive collector. The kernel completes connections to this listener, but the test never accepts
+    // them or answers.
     let hanging = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let collector = format!("http://{}", hanging.local_addr().unwrap());
     let variables = [

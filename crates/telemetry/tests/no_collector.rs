@@ -1,5 +1,5 @@
-//! Tests that without a collector no spans are created and a caller's trace context is forwarded unchanged, even if
-//! other OpenTelemetry variables are set.
+//! Tests tracing when no OTLP collector is configured, but other OpenTelemetry variables are set. No spans may be
+//! created, and a caller's trace context must be forwarded unchanged.
 
 use std::error::Error;
 

@@ -1,4 +1,5 @@
-//! Tests that a collector receives the exports, and that one trace covers a write from its sender to its receiver.
+//! Tests that an OTLP collector receives the exported traces and metrics. Also tests that a single trace follows a
+//! queue item from its sender to its receiver.
 //!
 //! Logging can be started only once per process, so this file has a single test.
 
@@ -36,7 +37,7 @@ const SEND: &str = "/conclave.v1.QueueService/SendItems";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CLIENT: &str = "b7ad6b7169203331";
 
-/// A collector that keeps what it gets.
+/// A fake OTLP collector that stores the traces and metrics it receives.
 #[derive(Clone, Default)]
 struct Sink {
     traces: Arc<Mutex<Vec<ExportTraceServiceRequest>>>,
@@ -68,7 +69,7 @@ impl MetricsService for Sink {
 }
 
 impl Sink {
-    /// Serves on a port of its own, for as long as the test runs.
+    /// Starts the fake collector on a free local port and returns its URL. The collector runs until the test ends.
     async fn serve(&self) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -98,7 +99,8 @@ fn settings(collector: String) -> Settings {
     Settings::from_variables("conclave-dev", &variables)
 }
 
-/// Returns a caller's trace headers. `flags` says if the trace is sampled.
+/// Returns the `traceparent` header that a client would send. `flags` is `01` for a sampled trace and `00` for an
+/// unsampled one.
 fn caller(flags: &str) -> BTreeMap<String, String> {
     BTreeMap::from([("traceparent".to_owned(), format!("00-{TRACE}-{CLIENT}-{flags}"))])
 }

@@ -1,7 +1,8 @@
 //! Conformance tests for the `Engine` trait. The memory engine and the RocksDB engine both run them.
 //!
-//! Each test gets its own store, and a function that opens the store and reopens it after the previous engine was
-//! dropped. [`engine_suite!`](crate::engine_suite!) generates a `#[test]` for each of them.
+//! Each test receives a function that opens the test's own store. A test can drop the engine and call the function
+//! again to reopen the same store. [`engine_suite!`](crate::engine_suite!) generates a `#[test]` for each test
+//! function.
 
 use std::sync::Arc;
 
@@ -20,7 +21,8 @@ pub use staging::{
 
 /// Generates a `#[test]` for each function of [`engine_suite`](mod@crate::engine_suite).
 ///
-/// The argument is called once for each test and returns an `Fn() -> Arc<dyn Engine>` that opens a new store.
+/// The macro's argument is a function that each test calls once to get a new store. That function returns an `Fn() ->
+/// Arc<dyn Engine>`, which opens or reopens the store.
 #[macro_export]
 macro_rules! engine_suite {
     ($store:expr) => {
@@ -177,7 +179,7 @@ pub fn a_long_scan_is_complete(open: &impl OpenStore) {
             }
         });
     }
-    // Every third is deleted, so a scan has to step over holes.
+    // Delete every third key, so that the scan has to skip deleted keys.
     write(&*engine, |batch| (0..count).step_by(3).for_each(|number| batch.delete(Family::Log, number.to_be_bytes())));
     let expected: Vec<u32> = (0..count).filter(|number| number % 3 != 0).collect();
     let scanned: Vec<u32> = pairs(engine.scan(Family::Log, range(b"", b"\xff")))
@@ -190,7 +192,7 @@ pub fn a_long_scan_is_complete(open: &impl OpenStore) {
     assert_eq!(scanned, expected);
 }
 
-/// A scan must return all keys even if the engine uses prefix filters.
+/// A scan over keys with different prefixes must return all of them, even if the engine uses prefix bloom filters.
 pub fn a_scan_may_cross_key_prefixes_of_any_length(open: &impl OpenStore) {
     let engine = open();
     let key = |prefix: u8, length: usize| [&[prefix; 12][..], &vec![7; length]].concat();
@@ -236,7 +238,8 @@ pub fn delete_range_excludes_the_end_key(open: &impl OpenStore) {
     assert_eq!(engine.get(Family::State, b"c").unwrap().unwrap(), "again");
 }
 
-/// A concurrent reader sees the same value in both keys of a batch, in every snapshot.
+/// One thread writes batches that set two keys to the same value. Every snapshot that another thread takes must show
+/// equal values for the two keys.
 pub fn a_batch_applies_atomically(open: &impl OpenStore) {
     let engine = open();
     let set = |value: u32| {

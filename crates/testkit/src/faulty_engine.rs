@@ -1,4 +1,4 @@
-//! An engine on a disk that fills up or fails to sync.
+//! An engine wrapper for tests, which simulates a disk that fills up or fails to sync.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -13,7 +13,8 @@ use conclave_storage::{
 pub struct DiskFaults {
     /// Number of batches that still fit on the disk; `usize::MAX` for unlimited.
     batches: AtomicUsize,
-    /// True after a batch did not fit on the disk. The process that wrote it must then exit.
+    /// True once a write has failed because the disk was full. All later writes fail too, until `simulate_restart` is
+    /// called.
     refused: AtomicBool,
     syncs_fail: AtomicBool,
 }

@@ -1,4 +1,4 @@
-//! The faulty engine fails as a full or broken disk does.
+//! Tests that `FaultyEngine` simulates a full disk and failing syncs.
 
 use std::sync::Arc;
 

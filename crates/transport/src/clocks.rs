@@ -1,6 +1,7 @@
 //! Records the wall clock times that other nodes report.
 //!
-//! This module only stores the readings. The host decides which nodes count and how to use their median.
+//! This module only stores the reported times. The host decides which nodes' times to consider, and how to use the
+//! median of those times.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,16 +10,18 @@ use std::time::Duration;
 use conclave_types::{Clock, NodeUuid, Timestamp};
 use parking_lot::Mutex;
 
-/// Maximum age of a reading. Older ones are dropped, so that entries of removed nodes do not accumulate.
+/// Maximum age of a peer's reported clock time. Older reports are dropped, so that reports from nodes that have left
+/// the cluster do not accumulate.
 const MAX_READING_AGE: Duration = Duration::from_secs(600);
 
 /// The last wall clock time that one node reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The peer's wall clock time when it sent the message, so it is behind by the network delay. Stored as an absolute
-    /// time, not as an offset from our clock, so that a jump of our own wall clock does not affect it.
+    /// The peer's wall clock time when it sent the message. On arrival, this time is already out of date by the network
+    /// delay. It is stored as an absolute time, because an offset from our own wall clock would become wrong if our
+    /// clock jumped.
     pub wall: Timestamp,
-    /// Time of receipt, on our monotonic clock.
+    /// Time at which this node received the peer's report, on this node's monotonic clock.
     pub heard: Duration,
 }
 

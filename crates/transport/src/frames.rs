@@ -79,8 +79,9 @@ pub(crate) fn clock_message(own: Timestamp) -> MuxMessage {
     MuxMessage { hello: None, frames: Vec::new(), clock: Some(PeerClock { wall_ms: own.0 }) }
 }
 
-/// Builds one gRPC message from `first` and the elements waiting in `queue`, up to `limit` bytes. An element is skipped
-/// if `into_frame` returns `None` for it.
+/// Builds one gRPC message from `first` and the elements already waiting in `queue`. Stops taking elements once the
+/// message has reached `limit` bytes. `into_frame` converts each element to a frame, or returns `None` to drop the
+/// element.
 pub(crate) fn pack<T>(
     first: T,
     queue: &mut mpsc::Receiver<T>,

@@ -57,8 +57,9 @@ impl GrpcTransport {
         self.context.clocks.clone()
     }
 
-    /// Sets the current address of each node. It overrides the address in a call, because a group's membership keeps
-    /// the address that a node had when it joined.
+    /// Sets the current address of each node. Calls to a node go to this address instead of the address that the caller
+    /// passes. The caller's address may be outdated, because a Raft group's membership keeps the address that a node
+    /// had when it joined.
     pub fn set_addresses(&self, addresses: impl IntoIterator<Item = (NodeUuid, String)>) {
         *self.addresses.lock() = addresses.into_iter().collect();
     }
@@ -93,8 +94,8 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_idle_or_stopped().await;
                     let mut lanes = all.lock();
-                    // Calls are queued under this lock, so no call can arrive between checking that the queue is empty
-                    // and removing the stream.
+                    // Remove the stream to this peer only if its queue of calls is empty. `enqueue` adds calls while
+                    // holding the `lanes` lock, so no call can be added between this check and the removal.
                     if link.is_finished() {
                         lanes.remove(&key);
                         return;

@@ -1,8 +1,9 @@
-//! The handshake of a peer stream: checks that both nodes share a cluster and a protocol version, and that the caller
-//! reached the intended node.
+//! The handshake at the start of a stream between two nodes. It checks that both nodes belong to the same cluster and
+//! use the same protocol version. It also checks that the caller reached the intended node.
 //!
-//! The token proof is always compared. The cluster uuid is compared only once both sides know theirs, since a cluster
-//! that is being created has none yet. Each side checks the other's hello.
+//! Each node sends a hello message and checks the other node's hello. The nodes always compare `cluster_proof`, a
+//! secret derived from the cluster token. They compare cluster uuids only if both nodes know theirs, because a cluster
+//! that is being created has no uuid yet.
 
 use std::sync::{Arc, OnceLock};
 
@@ -22,7 +23,7 @@ pub struct LocalIdentity {
     cluster: OnceLock<ClusterUuid>,
 }
 
-/// Error: the node was given a cluster uuid that differs from its own.
+/// Error of `learn_cluster`: this node already belongs to a cluster with a different uuid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("this node belongs to cluster {ours}, not to cluster {theirs}")]
 pub struct ClusterMismatch {
@@ -31,8 +32,8 @@ pub struct ClusterMismatch {
 }
 
 impl LocalIdentity {
-    /// Creates the identity. `cluster_proof` is derived from the cluster token for this purpose only; this crate never
-    /// sees the token.
+    /// Creates the identity. `cluster_proof` is a secret that proves to peers that this node knows the cluster token.
+    /// The caller derives it from the token and uses it for nothing else, so this crate never sees the token itself.
     pub fn new(node: NodeUuid, cluster_proof: [u8; 32], cluster: Option<ClusterUuid>) -> Arc<Self> {
         let identity = LocalIdentity { node, cluster_proof, cluster: OnceLock::new() };
         if let Some(cluster) = cluster {
@@ -45,7 +46,8 @@ impl LocalIdentity {
         self.node
     }
 
-    /// Records the cluster's uuid permanently, once the first metadata entry is known.
+    /// Sets the uuid of this node's cluster, which the node learns from the first log entry of the metadata group.
+    /// Fails if a different uuid is already set.
     pub fn learn_cluster(&self, cluster: ClusterUuid) -> Result<(), ClusterMismatch> {
         let ours = *self.cluster.get_or_init(|| cluster);
         if ours == cluster { Ok(()) } else { Err(ClusterMismatch { ours, theirs: cluster }) }
@@ -62,8 +64,8 @@ impl LocalIdentity {
         }
     }
 
-    /// Checks the caller's hello message, including that the caller meant to reach this node. Returns the caller's id
-    /// and the stream's traffic class.
+    /// Checks the hello message of a node that opened a stream to this node. Also checks that the caller meant to reach
+    /// this node. Returns the caller's id and the kind of traffic on the stream: control, data or snapshot.
     pub(crate) fn accept(&self, hello: &PeerHello) -> Result<(NodeUuid, Lane), HandshakeError> {
         let caller = self.check_hello_fields(hello)?;
         match optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {
@@ -76,7 +78,7 @@ impl LocalIdentity {
         Ok((caller, lane))
     }
 
-    /// Checks the hello that the callee sent back. Returns the callee's node id.
+    /// Checks the hello message with which a called node answered this node's hello. Returns the called node's id.
     pub(crate) fn confirm(&self, hello: &PeerHello, expected: Option<NodeUuid>) -> Result<NodeUuid, HandshakeError> {
         let found = self.check_hello_fields(hello)?;
         match expected {
@@ -102,7 +104,8 @@ impl LocalIdentity {
     }
 }
 
-/// Reason for a failed handshake. Retrying does not help: the configuration or a data folder is wrong.
+/// Reason for a failed handshake between two nodes. Retrying does not help, because one node has a wrong configuration
+/// or a wrong data folder.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HandshakeError {
     #[error("the hello's field {0} is missing or malformed")]

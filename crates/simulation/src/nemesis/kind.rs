@@ -9,7 +9,7 @@ use crate::disk::Pace;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Kind {
-    /// One host crashes, usually with a power cut.
+    /// One host crashes. Usually the host also loses power, and with it the writes that it has not synced.
     Crash,
     /// A host that leads at least one group crashes.
     CrashLeader,
@@ -26,7 +26,7 @@ pub enum Kind {
     Isolate,
     /// One host is partitioned from the other hosts in one direction only.
     OneWay,
-    /// Each host reaches its two neighbours only.
+    /// The network is partitioned so that the hosts form a ring, in which each host reaches only its two neighbours.
     Ring,
     /// The hosts are partitioned into two groups.
     Split,
@@ -41,7 +41,8 @@ pub enum Kind {
     SlowDisk,
     /// One disk completes no syncs for a while.
     DiskHang,
-    /// A disk is full for a while. Its host exits and is restarted repeatedly until there is space.
+    /// A host's disk is full for a while. The host exits when a write fails, and is restarted repeatedly until the disk
+    /// has space.
     DiskFull,
     /// One wall clock jumps by two hours, and later jumps back.
     ClockJump,
@@ -117,7 +118,7 @@ impl Kind {
         (Duration::from_millis(shortest), Duration::from_millis(longest))
     }
 
-    /// Returns the disk speed while this fault is active.
+    /// Returns the speed of a disk while this fault is active, given the disk's speed `pace` before the fault.
     pub fn harmed(self, pace: Pace) -> Pace {
         match self {
             Kind::SlowDisk => Pace { sync: pace.sync * 40, ..pace },
@@ -126,7 +127,7 @@ impl Kind {
         }
     }
 
-    /// Returns the disk speed after this fault is healed.
+    /// Returns the speed of a disk after this fault has ended, given the disk's speed `pace` during the fault.
     pub fn healed(self, pace: Pace) -> Pace {
         match self {
             Kind::SlowDisk => Pace { sync: pace.sync / 40, ..pace },

@@ -8,19 +8,20 @@ use turmoil::Sim;
 
 use super::Kind;
 
-/// Maximum probability of message loss, per thousand. A lost message breaks its connection.
+/// Highest message loss rate that a fault injects, in messages per thousand. Losing a message breaks the TCP connection
+/// that carried it.
 const LOSS_PER_MILLE: usize = 8;
 const SHORTEST_DELAY: Duration = Duration::from_millis(20);
 const LONGEST_DELAY: Duration = Duration::from_millis(600);
 
-/// Nodes and latency of the network without faults.
+/// The simulated network in its healthy state: the names of its nodes, and its normal latency.
 pub struct Wires {
     pub hosts: Vec<String>,
     pub gateways: Vec<String>,
     pub latency: (Duration, Duration),
 }
 
-/// An active fault of the network.
+/// A network fault that is currently injected, such as a partition, message loss or delay.
 pub struct Cut {
     what: What,
     /// The affected links, as (from, to).
@@ -63,8 +64,8 @@ impl Wires {
                 let place = |host: usize| order.iter().position(|placed| *placed == host).unwrap_or_default();
                 let far = |from: usize, to: usize| {
                     let apart = place(from).abs_diff(place(to));
-                    // In a ring of three hosts, each is a neighbour of both others, and no link would be cut. Arrange
-                    // three hosts in a line instead.
+                    // The ring fault cuts the links between hosts that are not neighbours. In a ring of three hosts all
+                    // are neighbours, so no link would be cut. Arrange three hosts in a line instead.
                     apart > 1 && (hosts.len() == 3 || apart < hosts.len() - 1)
                 };
                 Cut { what: What::BothWays, pairs: pairs(&far) }

@@ -10,7 +10,8 @@ use anyhow::{Context, Result};
 use crate::options::Options;
 use crate::outcome::{Finding, Outcome};
 
-/// Real-time limit for a run. A run that exceeds it is hung, because waits in simulated time take no real time.
+/// Limit on the real duration of a run. Simulated waits take no real time, so only a run that hangs can exceed this
+/// limit.
 const LONGEST: Duration = Duration::from_secs(600);
 /// Number of characters kept from the end of a process's stderr.
 const STDERR_TAIL_CHARS: usize = 2_000;
@@ -37,7 +38,8 @@ pub fn play_twice(options: &Options, seed: u64) -> Outcome {
     first
 }
 
-/// Reruns a seed and saves its timeline and history. Returns the path of the timeline.
+/// Reruns a seed, and saves its log (the timeline) and its recorded requests and responses (the history) to files.
+/// Returns the path of the log.
 pub fn timeline(options: &Options, seed: u64) -> Result<PathBuf> {
     let folder = std::env::temp_dir().join("conclave-simulation");
     std::fs::create_dir_all(&folder).with_context(|| format!("folder {}", folder.display()))?;
@@ -98,7 +100,7 @@ fn played(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Result<
     };
     match serde_json::from_str(said.trim()) {
         Ok(outcome) => Ok(outcome),
-        // No result means a panic, in Conclave or in the harness. Either counts as a violation.
+        // The child printed no result, so either Conclave or the harness panicked. Both cases count as a violation.
         Err(_) => {
             let finding = Finding::Violations(vec![format!("the process ended ({status}): {stderr_tail}")]);
             Ok(Outcome { finding, ..Outcome::new(&options.plan(seed)) })

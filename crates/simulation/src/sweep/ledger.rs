@@ -1,4 +1,4 @@
-//! Writes the report of a sweep as a Markdown table, replacing the previous report.
+//! Writes the summary of a multi-seed run to a file as a Markdown table, replacing the file's previous content.
 
 use std::fs::File;
 use std::io::Write;

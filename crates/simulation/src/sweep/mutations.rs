@@ -10,13 +10,15 @@ use super::child;
 use crate::options::Options;
 use crate::outcome::Finding;
 
-/// This bug is skipped, because the simulated network never corrupts bytes. The suites with real processes cover it.
+/// The one injectable bug that is not tested here. Skipping the snapshot checksum matters only if bytes get corrupted,
+/// and the simulated network never corrupts bytes. The test suites with real processes cover this bug.
 const NOT_HERE: Bug = Bug::SkipSnapshotChecksum;
-/// Number of searches per bug. A search runs consecutive seeds until one catches the bug, and each search starts at a
-/// different seed. The mean number of seeds needed decides the result.
+/// Number of searches per injected bug. A search runs consecutive seeds until one detects the bug. Each search starts
+/// at a different seed. The bug counts as detected if the searches need at most `GOOD_MEAN` seeds on average.
 const SEARCHES: u64 = 4;
 const APART: u64 = 1_000;
-/// Maximum number of seeds in one search for a bug, and the highest acceptable mean number of seeds per search.
+/// A search for an injected bug gives up after `MOST_SEEDS` seeds. The searches for one bug may need at most
+/// `GOOD_MEAN` seeds on average.
 const MOST_SEEDS: u64 = 100;
 const GOOD_MEAN: f64 = 50.0;
 
@@ -38,7 +40,8 @@ pub fn run(options: &Options) -> Result<ExitCode> {
     Ok(if caught == bugs.len() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Returns, for each search, the number of seeds it took and the violation that exposed the bug.
+/// Searches `SEARCHES` times for a seed that detects `bug`. Returns, for each search, the number of seeds tried and the
+/// invariant violation found.
 fn search(options: &Options, bug: Bug) -> Vec<(u64, String)> {
     let next = AtomicU64::new(0);
     let work = || {

@@ -10,13 +10,14 @@ use conclave_workload::history::RareCall;
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
-/// A sweep with at least this many seeds must cover every fault kind. A smaller one may miss a kind by chance.
+/// If at least this many seeds are run, every kind of fault must occur in one of them. Fewer seeds may miss a kind by
+/// chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Additional operations that a sweep must cover. They are not in `RareCall::KINDS`, and a single run need not perform
-/// them.
+/// Operations that must succeed in at least one of the seeds, in addition to those in `RareCall::KINDS`. A single seed
+/// need not perform them.
 const OPERATIONS: [&str; 3] = ["get queue", "list queues", "list documents"];
 
-/// Returns the operations that must be acknowledged at least once in a sweep.
+/// Returns the operations that the cluster must acknowledge at least once across all seeds.
 fn operations() -> impl Iterator<Item = &'static str> {
     OPERATIONS.into_iter().chain(RareCall::KINDS)
 }
@@ -32,7 +33,7 @@ pub struct Summary {
     pub simulated: Duration,
     pub took: Duration,
     pub faults: BTreeMap<String, u64>,
-    /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
+    /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
     /// Per cluster size: number of runs, simulated seconds and real seconds.
     pub speeds: BTreeMap<usize, (usize, f64, f64)>,
@@ -85,8 +86,8 @@ impl Summary {
             missing.push("no seed was played".to_owned());
         }
         if options.expiries.is_some() {
-            // Each run that tests lease expiry checks by itself that enough happened, so no check across all runs is
-            // needed.
+            // Runs that test lease expiry need no coverage check across seeds. Each of these runs already checks that
+            // it had enough expired leases and leader changes.
             return missing;
         }
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
@@ -102,7 +103,8 @@ impl Summary {
         self.seeds - self.violations - self.without_evidence - self.harness
     }
 
-    /// Returns the number of failed seeds, plus one if the sweep's coverage is insufficient.
+    /// Returns the number of failed seeds. Counts one more failure if a required fault or operation occurred in no
+    /// seed.
     pub fn failed(&self) -> usize {
         self.violations + self.without_evidence + self.harness + usize::from(!self.missing.is_empty())
     }

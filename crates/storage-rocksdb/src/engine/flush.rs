@@ -1,8 +1,9 @@
 //! Flushes memtables, and measures the store's backlog of flushes and compactions.
 //!
-//! A flush covers the memtables of all column families and the number of their last WAL record, so the SST files always
-//! hold a prefix of the writes. Each new WAL segment starts a flush. Writers never wait for it: RocksDB's write stalls
-//! are disabled, and the host throttles clients by `pressure` instead.
+//! One flush writes the memtables of all column families, together with the number of the last WAL record in them. The
+//! SST files therefore always hold a prefix of the writes. The engine starts a flush whenever it starts a new WAL
+//! segment. Writers never wait for a flush, because RocksDB's write stalls are disabled. The host throttles clients
+//! based on `Engine::pressure` instead.
 
 use std::ffi::CStr;
 use std::time::{Duration, Instant};
@@ -14,8 +15,9 @@ use rocksdb::{DB, FlushOptions};
 use super::{RocksEngine, progress};
 
 const LEVEL_0_FILES: &CStr = c"rocksdb.num-files-at-level0";
-/// Minimum time between two measurements of write pressure. Measuring takes RocksDB's internal lock, so it is normally
-/// done as part of a sync. Async tasks read the cached value, and measure only if it is older than `ASKED_AFTER`.
+/// Minimum time between two measurements of write pressure. A measurement takes RocksDB's internal lock and may block,
+/// so the thread that syncs normally does it. Async tasks read the cached value. They measure only if the cached value
+/// is older than `ASKED_AFTER`.
 const MEASURED_FOR: Duration = Duration::from_millis(20);
 const ASKED_AFTER: Duration = Duration::from_millis(200);
 
@@ -71,8 +73,8 @@ impl RocksEngine {
         Ok(self.sum(NUM_IMMUTABLE_MEM_TABLE)? == 0)
     }
 
-    /// Returns the write pressure of the worst of three backlogs: memtable bytes, L0 files, and bytes pending
-    /// compaction.
+    /// Returns the write pressure, which may be a cached value. The pressure is determined by the worst of three
+    /// backlogs: memtable bytes, L0 files, and bytes pending compaction.
     pub(super) fn measured_pressure(&self) -> f64 {
         let measured = *self.measured.lock();
         if measured.is_older_than(ASKED_AFTER) { self.measure_and_cache_pressure() } else { measured.pressure }
@@ -86,7 +88,8 @@ impl RocksEngine {
     }
 
     fn measure_and_cache_pressure(&self) -> f64 {
-        // Treat an error as no pressure. The failure is not hidden, because the store's next write will fail too.
+        // If RocksDB fails to report its backlog, assume a pressure of 0. The failure will still be noticed, because
+        // the store's next write will fail too.
         let pressure = self.compute_write_pressure().unwrap_or(0.0);
         *self.measured.lock() = Measured { pressure, at: Some(Instant::now()) };
         pressure
@@ -103,7 +106,7 @@ impl RocksEngine {
             .max(part(uncompacted, options.slowdown_compaction_bytes, options.stop_compaction_bytes)))
     }
 
-    /// Adds up a property of all families.
+    /// Returns the sum of an integer RocksDB property over the `Log`, `State` and `Node` column families.
     fn sum(&self, property: &CStr) -> Result<u64, EngineError> {
         let value = |family| self.db.property_int_value_cf(self.family(family), property);
         let values = Family::ALL.into_iter().map(|family| Ok(value(family)?.unwrap_or_default()));

@@ -1,7 +1,7 @@
 //! Stores the number of the last WAL record that the SST files contain.
 //!
-//! The number is written with every batch, to a separate column family that is flushed with the others. Stores of
-//! version 0.1.0 lack it, so their whole WAL is replayed.
+//! Every batch writes its record number to a separate column family, which is flushed together with the other families.
+//! Conclave 0.1.0 did not store this number, so a store written by that version replays its whole WAL.
 
 use conclave_storage::EngineError;
 use rocksdb::{ColumnFamily, DB, DEFAULT_COLUMN_FAMILY_NAME, WriteBatch};
@@ -10,17 +10,18 @@ use crate::errors::failed;
 
 const KEY: &[u8] = b"record";
 
-/// Returns RocksDB's default column family, which holds the record number.
+/// Returns RocksDB's default column family, which holds the number of the last WAL record written.
 pub fn family(db: &DB) -> &ColumnFamily {
     db.cf_handle(DEFAULT_COLUMN_FAMILY_NAME).expect("every database has it")
 }
 
-/// Adds the batch's WAL record number to the batch.
+/// Appends a put to `writes` that stores `record`, the number of the WAL record that holds this batch.
 pub fn add(writes: &mut WriteBatch, record: u64) {
     writes.put(KEY, record.to_le_bytes());
 }
 
-/// Returns the number of the last flushed WAL record, or 0 if none is stored. Call it right after opening the database.
+/// Returns the number of the last flushed WAL record, or 0 if none is stored. Call this function before the first write
+/// to the opened database, because every write overwrites the number.
 pub fn flushed(db: &DB) -> Result<u64, EngineError> {
     let record = db.get(KEY).map_err(|error| failed(&error))?;
     match record.as_deref().map(<[u8; 8]>::try_from) {

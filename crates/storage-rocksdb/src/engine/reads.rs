@@ -106,7 +106,8 @@ impl EngineView for RocksView {
     }
 }
 
-/// Selects if a scan fills the block cache, which can evict frequently read blocks.
+/// Selects whether a scan adds the blocks that it reads to the block cache. Adding them can evict frequently read
+/// blocks.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Caching {
     Blocks,
@@ -119,7 +120,8 @@ enum Direction {
     Descending,
 }
 
-/// A range scan over a RocksDB iterator, which becomes invalid at the bound set in its read options.
+/// A range scan over a RocksDB iterator. The iterator's read options hold the range's bounds, so the iterator stops at
+/// the end of the range by itself.
 struct Scan<'a> {
     engine: &'a RocksEngine,
     iterator: DBRawIterator<'a>,

@@ -52,7 +52,8 @@ fn store_with_sst_files_ahead_of_its_wal_recovers_a_prefix_of_writes() {
     }
 }
 
-/// After a crash, the WAL still has records for a range that a snapshot has replaced.
+/// Replaces a key range, as installing a Raft snapshot does, and then crashes. The WAL still holds older writes to that
+/// range, and recovery must not replay them.
 #[test]
 fn wal_replay_does_not_restore_old_keys_of_a_replaced_range() {
     let folder = tempfile::tempdir().unwrap();
@@ -73,7 +74,7 @@ fn wal_replay_does_not_restore_old_keys_of_a_replaced_range() {
     assert_eq!(items, [[b"item", &2u64.to_be_bytes()[..]].concat(), b"item of a snapshot".to_vec()]);
 }
 
-/// Flushes are rate-limited to a thousandth of the incoming write rate.
+/// Slows flushes down to a thousandth of the incoming write rate, so that unflushed data piles up.
 #[test]
 fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
     let folder = tempfile::tempdir().unwrap();
@@ -102,7 +103,7 @@ fn slow_flush_raises_pressure_without_blocking_writes_or_syncs() {
         assert!(begun.elapsed() < Duration::from_secs(60), "16 MiB are not flushed");
         std::thread::yield_now();
     }
-    // Closing the engine would flush the whole backlog.
+    // Leak the engine. Dropping it would wait for the rate-limited flush of all remaining data.
     std::mem::forget(engine);
 }
 
@@ -136,8 +137,8 @@ fn reclaim_frees_the_space_of_deleted_keys_and_keeps_the_rest() {
     assert_eq!(engine.scan(Family::State, all).count() as u64, left);
 }
 
-/// Simulates a host that only handles sends. It adds many new keys, and deletes the results that it had stored to
-/// answer retries. The deleted keys are adjacent.
+/// Simulates the writes of a host whose clients only send queue items. The host adds many new keys. The host also
+/// deletes a smaller number of adjacent keys: the results that it had stored to answer retries.
 #[test]
 fn few_tombstones_among_many_new_keys_trigger_no_compaction() {
     let folder = tempfile::tempdir().unwrap();
@@ -171,7 +172,8 @@ fn random_bytes() -> impl Iterator<Item = u8> {
     })
 }
 
-/// Returns the length that the first segment reaches when small writes are synced one by one.
+/// Writes and syncs small batches until the WAL starts a second segment. Returns the size that the first segment
+/// reached.
 fn first_segment_bytes(segment_size_bytes: u64, min_segment_age: Duration) -> u64 {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions { segment_size_bytes, min_segment_age, ..RocksOptions::default() };

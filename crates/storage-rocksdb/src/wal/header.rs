@@ -9,11 +9,16 @@ use conclave_storage::EngineError;
 
 use super::{damaged, failed};
 
-/// The header occupies its own disk block and fits in one sector, so a power cut leaves either the old or the new
-/// header.
+/// Bytes reserved for the header at the start of a WAL file, so that the header shares its disk block with no record.
+/// The header fits in one sector, and disks write a sector atomically. A power cut therefore leaves either the old or
+/// the new header.
 pub const HEADER_BLOCK: u64 = 4096;
-/// Size of the header. Little-endian: format, segment number, record count of earlier segments, `needs_previous`,
-/// checksum.
+/// Size of the encoded header. Its fields, with integers in little-endian order:
+/// - the format identifier
+/// - the segment number
+/// - the number of records in earlier segments
+/// - `needs_previous`
+/// - a checksum
 pub const HEADER_BYTES: usize = 29;
 const CONTENT_BYTES: usize = HEADER_BYTES - 4;
 const FORMAT: [u8; 8] = *b"CONCWAL1";
@@ -23,7 +28,8 @@ pub struct Header {
     pub segment: u64,
     /// Number of records in all earlier segments.
     pub records: u64,
-    /// True if part of the previous segment may not be flushed to SST files yet.
+    /// True if recovery must also read the previous segment, because some of that segment's records may not be in SST
+    /// files yet.
     pub needs_previous: bool,
 }
 

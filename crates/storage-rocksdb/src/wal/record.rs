@@ -1,11 +1,11 @@
 //! Format of a WAL record: a length, a checksum, and a RocksDB write batch.
 //!
-//! A batch begins with eight bytes for a sequence number. RocksDB sets them only when it applies the batch, so the WAL
-//! can store two four-byte values there:
-//! - the low bits of the record's number
-//! - the number of earlier records that were still unsynced when this one was written
+//! A RocksDB batch begins with eight bytes for a sequence number. RocksDB fills in those bytes only when it applies the
+//! batch. The WAL uses the eight bytes for two four-byte values of its own:
+//! - the low 32 bits of the record's number
+//! - the number of earlier records that were still unsynced when this record was written
 //!
-//! Version 0.1.0 wrote zeros in these eight bytes, so its records carry neither value.
+//! Conclave 0.1.0 wrote zeros in these eight bytes, so its records carry neither value.
 
 /// Size of the length and checksum that precede the batch in each record.
 const HEAD_BYTES: usize = 8;
@@ -36,14 +36,16 @@ impl<'a> Records<'a> {
         self.end
     }
 
-    /// True if a later valid record shows that the first invalid record had been synced.
+    /// True if the first invalid record had been synced, which means that it is corrupt and not a torn write. Searches
+    /// the rest of the file for a valid record that was written after that sync.
     pub fn first_invalid_record_was_synced(&self) -> bool {
         let missing = self.end + 1;
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };
             let Some((number, unsynced)) = mark(behind) else { return false };
-            // Records have a minimum size, so only so many fit before offset `at`. This rejects most false matches
-            // without computing a checksum.
+            // `distance` is the number of records between the invalid record's start and offset `at`. Records have a
+            // minimum size, so a large `distance` proves that no real record starts at `at`. This check rejects most
+            // offsets without computing a checksum.
             let distance = number.wrapping_sub(missing as u32);
             let is_synced = unsynced < distance && distance as usize <= at / (HEAD_BYTES + BATCH_HEAD_BYTES);
             is_synced && self.whole(head, behind, missing + u64::from(distance)).is_some()
@@ -69,7 +71,8 @@ impl<'a> Iterator for Records<'a> {
     }
 }
 
-/// Appends a record to `bytes`. `synced` is the number of synced records.
+/// Encodes `batch` as WAL record `number` of `segment`, and appends the record to `bytes`. `synced` is the number of
+/// records synced so far.
 pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch: &[u8]) {
     let begin = bytes.len();
     bytes.reserve(HEAD_BYTES + batch.len());
@@ -85,7 +88,8 @@ pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch
     bytes[begin + 4..begin + HEAD_BYTES].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Recomputes the checksums of the records in `bytes`, numbered from `first`, for another segment.
+/// Recomputes the checksums of the records in `bytes`, so that the records are valid in `segment`. `first` is the
+/// number of the first record.
 pub fn rechecksum_for_segment(bytes: &mut [u8], segment: u64, first: u64) {
     let (mut rest, mut number) = (bytes, first);
     while let Some((head, behind)) = rest.split_first_chunk_mut::<HEAD_BYTES>() {

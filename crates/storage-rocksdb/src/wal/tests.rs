@@ -13,14 +13,16 @@ fn add(wal: &Wal, batch: &[u8]) {
     wal.unlock_tail(tail).unwrap();
 }
 
-/// Returns a small batch. Many batches have the same length, as on a real host.
+/// Returns a small fake batch. There are only three lengths, because on a real host many batches also have equal
+/// lengths.
 fn batch(number: u64) -> Vec<u8> {
     let mut batch = vec![number as u8; 20 + (number % 3) as usize];
     batch[..8].fill(0);
     batch
 }
 
-/// Replays the batches after record `flushed`, zeroing the eight bytes that the WAL overwrites in each.
+/// Returns the batches that recovery replays after record `flushed`. The WAL overwrites the first eight bytes of each
+/// batch, so this helper zeroes them again for comparison.
 fn replayed_after(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
     let end = WalFiles::read(folder)?.replay(flushed, |number, batch| {
@@ -133,8 +135,8 @@ fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let found = WalFiles::read(folder.path()).unwrap();
     assert_eq!(found.replay(0, |_, _| Ok(())).unwrap(), 1);
     let wal = found.begin(1).unwrap();
-    // The new record has the same length as the lost one that it overwrites. The other lost records then follow it
-    // exactly, and must still not be replayed.
+    // Batch 5 has the same length as the lost batch 2, which it overwrites. The stale records of batches 3 and 4 thus
+    // start exactly where the next record would. Recovery must still not replay them.
     add(&wal, &batch(5));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), [batch(5)]);
@@ -199,7 +201,8 @@ fn wal_of_a_newer_format_is_refused_but_not_reported_as_damaged() {
     assert!(matches!(WalFiles::read(folder.path()), Err(EngineError::Open(_))));
 }
 
-/// An in-process test cannot drop the operating system's cache, so it counts the syncs instead.
+/// Counts the calls that sync the WAL file. The test cannot check durability directly, because it cannot drop the
+/// operating system's page cache.
 #[test]
 fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
     static SYNCS: AtomicUsize = AtomicUsize::new(0);

@@ -216,12 +216,12 @@ fn write(engine: &MemoryEngine, states: &mut Vec<State>, step: &Step) {
 }
 
 proptest! {
-    /// A crash restores the state after the requested number of unsynced batches, regardless of which views were
-    /// created or dropped.
+    /// After `crash_keeping(n)`, the store holds the synced writes plus the first `n` unsynced batches. Creating and
+    /// dropping snapshots in between must not change that result.
     #[test]
     fn crash_restores_the_state_after_the_last_kept_batch(steps in prop::collection::vec(step(), 1..80)) {
         let engine = Arc::new(MemoryEngine::new());
-        // The expected states: the synced one, then one for each later batch.
+        // The contents that a crash may leave: those at the last sync, followed by those after each unsynced batch.
         let mut states = vec![State::new()];
         let mut views: VecDeque<(Arc<dyn EngineView>, State)> = VecDeque::new();
         for step in &steps {

@@ -1,7 +1,8 @@
 //! Reads the telemetry settings from OpenTelemetry's environment variables.
 //!
-//! Platforms set these variables for all their programs, so an invalid value never prevents startup. It counts as
-//! unset, as OpenTelemetry's specification requires.
+//! A deployment platform may set these variables for all its programs, with values that Conclave does not support. An
+//! invalid value therefore never prevents startup. The variable counts as unset, as OpenTelemetry's specification
+//! requires.
 
 use std::time::Duration;
 
@@ -11,8 +12,8 @@ use percent_encoding::percent_decode_str;
 use super::variables::{Rule, Variables};
 use super::{Collector, Identity, LogFormat, Settings};
 
-/// Default fraction of calls for which this process starts a trace. It is enough to see what is slow. A call whose
-/// `traceparent` header is marked as sampled is always traced.
+/// Default fraction of calls for which this process starts a trace. One call in a hundred is enough to see which
+/// operations are slow. A call whose `traceparent` header is marked as sampled is always traced.
 const SAMPLED: f64 = 0.01;
 const METRIC_INTERVAL: Duration = Duration::from_secs(60);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -33,8 +34,8 @@ impl Settings {
         let sampled = sampled(&mut common);
         let metric_interval = common.parsed("OTEL_METRIC_EXPORT_INTERVAL", duration).unwrap_or(METRIC_INTERVAL);
         let mut ignored = collectors.ignored;
-        // Warn about invalid identity, sampler and interval variables only if something is exported. Otherwise those
-        // variables have no effect.
+        // The variables for identity, sampler and export interval matter only if traces or metrics are exported. Warn
+        // about their invalid values only in that case.
         if traces.is_some() || metrics.is_some() {
             ignored.extend(common.ignored);
         }
@@ -51,11 +52,12 @@ impl Settings {
     }
 }
 
-/// Returns the collector for `signal` (`TRACES` or `METRICS`). Signal-specific variables override the general ones.
+/// Returns the collector for `signal` (`TRACES` or `METRICS`). A variable such as `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`
+/// overrides its general form, `OTEL_EXPORTER_OTLP_ENDPOINT`.
 fn collector(variables: &mut Variables<'_>, signal: &str) -> Option<Collector> {
     let names =
         |option: &str| [format!("OTEL_EXPORTER_OTLP_{signal}_{option}"), format!("OTEL_EXPORTER_OTLP_{option}")];
-    // Without an endpoint the other variables have no effect, so they are not read.
+    // If no endpoint variable is set, nothing is exported, so return without reading the other exporter variables.
     let endpoint = names("ENDPOINT").into_iter().find(|name| variables.get(name).is_some())?;
     let disabled = variables.parsed("OTEL_SDK_DISABLED", boolean).unwrap_or(false);
     if disabled || !variables.parsed(&format!("OTEL_{signal}_EXPORTER"), exporters_include_otlp).unwrap_or(true) {
@@ -121,7 +123,7 @@ fn process_instance_name() -> String {
 
 /// The sampling policy for traces that this process starts.
 enum Sampler {
-    /// Samples this fixed fraction.
+    /// Traces this fraction of calls: 1 for `always_on`, 0 for `always_off`.
     Fixed(f64),
     /// Samples the fraction given in `OTEL_TRACES_SAMPLER_ARG`.
     Ratio,
@@ -132,21 +134,21 @@ fn sampled(variables: &mut Variables<'_>) -> f64 {
     let without_argument = match variables.parsed(SAMPLER, sampler) {
         Some(Sampler::Fixed(part)) => return part,
         Some(Sampler::Ratio) => 1.0,
-        // The sampler name is unknown. Ignore `OTEL_TRACES_SAMPLER_ARG` too, because for that sampler it may not be a
-        // ratio.
+        // `OTEL_TRACES_SAMPLER` names an unsupported sampler, so use the default fraction. Do not read
+        // `OTEL_TRACES_SAMPLER_ARG`, because the argument of an unsupported sampler may not be a fraction.
         None if is_set => return SAMPLED,
         None => SAMPLED,
     };
     match variables.get(SAMPLER_ARGUMENT) {
-        // If the ratio is invalid, use the default ratio instead of 1. An operator who tried to set a ratio does not
-        // want every call traced.
+        // If `OTEL_TRACES_SAMPLER_ARG` is invalid, use Conclave's default fraction instead of tracing every call. An
+        // operator who tried to set a fraction does not want every call traced.
         Some(_) => variables.parsed(SAMPLER_ARGUMENT, ratio).unwrap_or(SAMPLED),
         None => without_argument,
     }
 }
 
-/// Parses a sampler name. The prefix `parentbased_` is accepted but changes nothing, because Conclave always follows
-/// the caller's sampling decision.
+/// Parses the value of `OTEL_TRACES_SAMPLER`. The prefix `parentbased_` asks to follow the caller's sampling decision.
+/// Conclave always does that, so the prefix is accepted but changes nothing.
 fn sampler(text: &str) -> Result<Sampler, Rule> {
     let name = text.to_ascii_lowercase();
     match name.strip_prefix("parentbased_").unwrap_or(&name) {
@@ -161,7 +163,8 @@ fn ratio(text: &str) -> Result<f64, Rule> {
     text.parse::<f64>().ok().filter(|part| (0.0..=1.0).contains(part)).ok_or("a number from 0 to 1")
 }
 
-/// True if the list of exporters includes OTLP. The Prometheus page is served regardless of this variable.
+/// True if `text`, the value of `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER`, lists `otlp`. The Prometheus page is
+/// served whether or not the value lists `prometheus`.
 fn exporters_include_otlp(text: &str) -> Result<bool, Rule> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_ascii_lowercase()).collect();
     let are_known = names.iter().all(|name| ["otlp", "none", "prometheus"].contains(&name.as_str()));
@@ -175,8 +178,8 @@ fn exporters_include_otlp(text: &str) -> Result<bool, Rule> {
 fn address(text: &str, insecure: bool) -> Result<Uri, Rule> {
     const RULE: Rule = "http://host:port of a collector that takes OTLP over gRPC, usually port 4317; where the way to it \
                         must be encrypted, run one beside this process";
-    // In OpenTelemetry, an address without a scheme means TLS, which is not supported here. With the `INSECURE`
-    // variable set, such an address means plain HTTP.
+    // In OpenTelemetry, an address without a scheme means TLS, unless `OTEL_EXPORTER_OTLP_INSECURE` is true. Conclave
+    // does not export over TLS, so it accepts an address without a scheme only if that variable is true.
     let scheme = if insecure && !text.contains("://") { "http://" } else { "" };
     let address = format!("{scheme}{text}").parse::<Uri>().map_err(|_| RULE)?;
     match (address.scheme_str(), address.host()) {

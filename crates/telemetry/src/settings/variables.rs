@@ -2,14 +2,15 @@
 
 use std::fmt;
 
-/// Description of the valid values, worded to follow "must be".
+/// Describes the valid values of an environment variable, such as "true or false". A warning prints it after "it must
+/// be".
 pub type Rule = &'static str;
 
 /// An environment variable whose invalid value was ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IgnoredVariable {
     name: String,
-    /// The invalid value. For a list, only the invalid element.
+    /// The invalid value. If the variable holds a comma-separated list, this is only the invalid element.
     value: String,
     rule: Rule,
 }
@@ -31,7 +32,7 @@ impl<'a> Variables<'a> {
         Variables { environment, ignored: Vec::new() }
     }
 
-    /// The value of a variable. An empty one counts as not set.
+    /// Returns the value of the environment variable `name`, or `None` if the variable is unset or empty.
     pub fn get(&self, name: &str) -> Option<&'a str> {
         let (_, value) = self.environment.iter().find(|(known, _)| known == name)?;
         Some(value.trim()).filter(|value| !value.is_empty())
@@ -43,7 +44,7 @@ impl<'a> Variables<'a> {
         parse(value).inspect_err(|rule| self.ignore(name, value, rule)).ok()
     }
 
-    /// Returns the first valid value among several variables.
+    /// Parses the environment variables `names` in order, and returns the first valid value.
     pub fn parse_first_valid<T>(&mut self, names: &[String], parse: impl Fn(&str) -> Result<T, Rule>) -> Option<T> {
         names.iter().find_map(|name| self.parsed(name, &parse))
     }

@@ -7,7 +7,8 @@ use conclave_telemetry::metric::Kind;
 use conclave_telemetry::metrics;
 use serde_json::Value;
 
-/// Labels that Prometheus adds, and the bucket label of histograms.
+/// Labels that queries may use although no metric defines them. Prometheus adds `instance` and `job`, and histogram
+/// buckets have `le`.
 const ADDED: [&str; 3] = ["instance", "job", "le"];
 /// PromQL keywords that are followed by a list of labels in parentheses.
 const GROUPINGS: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "group_right"];
@@ -41,7 +42,7 @@ fn series() -> BTreeMap<String, BTreeSet<&'static str>> {
     series
 }
 
-/// The metrics and the labels that a query names.
+/// The metric names and label names that a PromQL query uses.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Named {
     metrics: BTreeSet<String>,
@@ -53,7 +54,8 @@ impl Named {
         let mut named = Named::default();
         let mut rest = query;
         let mut last_word = "";
-        // True inside `{…}` and inside the parentheses after a keyword such as `by`, where every word is a label name.
+        // True while the parser is in a list of labels, where every word is a label name. Such a list is either in
+        // `{…}`, or in the parentheses after a keyword such as `by`.
         let mut in_labels = false;
         while let Some(first) = rest.chars().next() {
             let length = match first {
@@ -127,8 +129,8 @@ fn dashboard_queries_use_only_registered_metrics_and_labels() {
                 let mut known: BTreeSet<&str> = ADDED.into();
                 for metric in &metrics {
                     known.extend(series.get(metric).unwrap_or_else(|| panic!("{title} asks for {metric}")));
-                    // Every query must select one cluster by `job`. Otherwise it would add up shards of different
-                    // clusters that have the same number.
+                    // Every query must select one cluster with the `job` label. Without that selector, a query would
+                    // add up, for example, shard 1 of one cluster and shard 1 of another.
                     let of_one_cluster = |rest: &str| rest.starts_with(r#"{job=~"$job""#);
                     assert!(query.split(metric).skip(1).all(of_one_cluster), "{title} adds up clusters: {query}");
                 }

@@ -32,8 +32,8 @@ fn row(metric: &Metric) -> String {
 
 #[test]
 fn documented_metrics_reference_matches_the_registry() {
-    // Read the path at run time instead of with `env!`. If checkouts share a target directory, this test may have been
-    // compiled in another checkout.
+    // Read the crate's path at run time instead of with `env!`. Several checkouts may share a target directory, and
+    // then the compiled-in path may point to another checkout.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../docs/telemetry.md");
     let committed = std::fs::read_to_string(&path).unwrap();

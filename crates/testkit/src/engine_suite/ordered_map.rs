@@ -8,7 +8,8 @@ use conclave_storage::{EngineView, Family, KeyRange, WriteBatch};
 
 use super::{OpenStore, pairs, range, write};
 
-/// Runs random batches, snapshots and reopens, and compares the engine with a map.
+/// Writes random batches to both the engine and a `BTreeMap`, and checks that reads return the same data. Also takes
+/// snapshots and reopens the store at random.
 pub fn random_operations_match_an_ordered_map(open: &impl OpenStore) {
     for seed in 1..=8 {
         let mut random = Random(seed);
@@ -62,7 +63,7 @@ impl Model {
     }
 }
 
-/// SplitMix64: the same numbers on every machine.
+/// A SplitMix64 random number generator, which gives the same sequence for a seed on every machine.
 struct Random(u64);
 
 impl Random {

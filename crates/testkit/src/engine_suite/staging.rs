@@ -1,7 +1,7 @@
 //! Tests of staging, which replaces a key range atomically.
 //!
-//! Each test runs with few pairs and with many, because an engine may use another code path when a batch would be too
-//! large.
+//! Each test runs once with few key-value pairs and once with many. An engine may handle the two cases differently: the
+//! RocksDB engine writes few pairs as a batch, and ingests many as SST files.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ const SIZES: [u32; 2] = [3, 5_000];
 const BEFORE: &[u8] = &[1, 0xff];
 const AFTER: &[u8] = &[3];
 
-/// Returns the range that the tests replace. Its end, `[2, 0xff]`, is never stored as a key, as `Engine::stage`
-/// requires.
+/// Returns the key range that the tests replace. `Engine::stage` requires an end key that is never stored, and no test
+/// stores `[2, 0xff]`.
 fn replaced() -> KeyRange {
     range(&[2], &[2, 0xff])
 }
@@ -26,7 +26,8 @@ fn key(number: u32) -> Vec<u8> {
     [&[2, 7][..], &number.to_be_bytes()].concat()
 }
 
-/// Returns a value that differs by generation. It is incompressible, so that the tested sizes are real.
+/// Returns a 1 KiB value that differs for each key `number` and each replacement of the range (`generation`). The value
+/// is incompressible, so that compression does not shrink the test data.
 fn value(generation: u8, number: u32) -> Vec<u8> {
     let mut seed = (u64::from(generation) << 32 | u64::from(number)).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut value = Vec::with_capacity(1_024);
@@ -55,7 +56,8 @@ fn present(view: &dyn EngineView) -> Vec<(Bytes, Bytes)> {
     pairs(view.scan(Family::State, replaced()))
 }
 
-/// Writes a key on each side of the range, and old keys inside it: below, between and above the staged keys.
+/// Writes the data that exists before the range is replaced. One key lies on each side of the range. Further keys lie
+/// inside the range: before, between and after the keys that will replace them.
 fn write_old_keys(engine: &dyn Engine) {
     write(engine, |batch| {
         batch.put(Family::State, BEFORE, b"neighbour");

@@ -94,7 +94,7 @@ fn durations_parse_as_milliseconds_or_with_a_unit() {
     for (text, ms) in [("60000", 60_000), ("60s", 60_000), ("1.5 s", 1_500), ("1m", 60_000), ("2h", 7_200_000)] {
         assert_eq!(duration(text), Ok(Duration::from_millis(ms)), "{text}");
     }
-    // Helm renders large numbers in this notation.
+    // Helm charts render large numbers in scientific notation, so that notation must be accepted.
     assert_eq!(duration("3e+06"), Ok(Duration::from_secs(3_000)));
     for text in ["0", "-1", "25h", "soon", "s", "NaN", "inf"] {
         assert!(duration(text).is_err(), "{text}");
