@@ -1,9 +1,9 @@
 //! Implements openraft's state machine on top of the caller's [`StateMachine`].
 //!
 //! Committed entries are applied in batches. A batch's writes, the applied index and the membership form one atomic
-//! write, so they stay consistent after a crash. That write is not synced: if it is lost, the entries are applied again
-//! from the log. A batch waits until its entries are written, so that the engine's write-ahead log always holds an
-//! entry before its effects.
+//! write, so they stay consistent after a crash. This atomic write is not synced. If a crash loses the write, the
+//! replica applies the entries again from the log. A batch is applied only after its log entries are written to the
+//! engine. So the engine's write-ahead log always holds an entry before the entry's state changes.
 
 use std::io;
 use std::sync::Arc;
@@ -37,7 +37,7 @@ pub(crate) struct Applier {
     membership: StoredMembership,
     progress: watch::Sender<ApplyProgress>,
     compaction: Compaction,
-    /// Dropped with the applier, which signals that no more entries will be applied.
+    /// Dropping the applier closes this channel, which tells the receiver that no more entries will be applied.
     _gone: oneshot::Sender<()>,
 }
 
@@ -46,8 +46,8 @@ pub(crate) struct Applier {
 struct Compaction {
     after_entries: u64,
     after_bytes: u64,
-    /// Index of the first entry that was not yet applied at the last log compaction. `bytes` counts the bytes applied
-    /// since then.
+    /// Index of the first entry that was not yet applied at the last log compaction. The field `bytes` counts the bytes
+    /// applied since that compaction.
     end: u64,
     bytes: u64,
 }
@@ -61,7 +61,7 @@ pub(crate) struct ApplyProgress {
     pub(crate) compactions_due: u64,
 }
 
-/// A new applier, with channels for watching its progress and its end.
+/// A new applier, with one channel that reports its progress and one that closes when the applier is dropped.
 pub(crate) struct Opened {
     pub(crate) applier: Applier,
     pub(crate) progress: watch::Receiver<ApplyProgress>,
@@ -191,7 +191,8 @@ impl Applier {
         writes.put(Family::State, key, value);
     }
 
-    /// Publishes progress. Wakes watchers only if the leader changed or a log compaction is due.
+    /// Publishes the leader of the last applied entry and the need for a log compaction. Wakes the watching tasks only
+    /// if the leader changed or a log compaction is due.
     fn report(&mut self, bytes: u64) {
         let leadership = self.applied.map(|applied| applied.leader_id.into());
         let end = self.applied.map_or(0, |applied| applied.index + 1);
@@ -210,9 +211,9 @@ impl Applier {
         });
     }
 
-    /// Installs a snapshot. The snapshot contains its own log id and membership, so it does not depend on the log.
-    /// Installation bypasses the log writer's queue, so the writes already queued are made durable first to keep all
-    /// writes in order.
+    /// Installs a snapshot. The snapshot contains its own log id and membership, so it does not depend on the log. The
+    /// installation writes to the engine directly, not through the log writer's queue. To keep all writes in order, the
+    /// installation first waits until the queued writes are durable.
     async fn install(&mut self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), io::Error> {
         let replacing = self.lane.replace();
         self.log.queue.write_durably(WriteBatch::new(), None).await.map_err(io::Error::other)?;
@@ -293,7 +294,8 @@ fn current_snapshot(engine: &Arc<dyn Engine>, group: GroupId) -> Result<Snapshot
     Ok(Snapshot { meta, snapshot: SnapshotState::Pinned { group, view } })
 }
 
-/// Snapshot builder that copies nothing: the state is already on disk, and only its last applied log id is needed.
+/// Snapshot builder that copies no data. The state is already on disk, so a snapshot only needs the last applied log
+/// id.
 pub(crate) struct Builder {
     group: GroupId,
     engine: Arc<dyn Engine>,

@@ -1,9 +1,9 @@
 //! Serializes the writers of a replica's state.
 //!
-//! Apply, snapshot installation and local (unreplicated) writes exclude each other. Apply and local writes hold a lock
-//! from their first read to their write. A snapshot installation is too slow to hold that lock, since it waits for the
-//! disk. Instead it sets the phase to `Replacing`, in which local writes wait. A local write therefore never reads one
-//! state and writes into a newer one.
+//! The state has three writers: apply, snapshot installation and local (unreplicated) writes. Only one of them runs at
+//! a time. Apply and local writes hold a lock from their first read to their write. A snapshot installation waits for
+//! the disk, which takes too long to hold that lock. Instead, the installation sets the phase to `Replacing`, and local
+//! writes wait until that phase ends. So the state never changes between the reads and the write of a local write.
 //!
 //! ```text
 //! Open -- an installation begins --> Replacing -- it is done --> Open
@@ -39,7 +39,8 @@ enum Phase {
 
 /// Reason why a local write did not run.
 enum Blocked<F> {
-    /// A snapshot is being installed. The closure is returned for a retry.
+    /// A snapshot is being installed. Holds the closure of the local write, so that the caller can retry the write
+    /// later.
     Later(F),
     Never,
 }
@@ -49,8 +50,8 @@ pub(crate) struct ApplyGuard<'a> {
     _phase: MutexGuard<'a, Phase>,
 }
 
-/// Guard held during a snapshot installation. If it is dropped before `done`, the state is unknown and local writes
-/// fail from then on.
+/// Guard held during a snapshot installation. Dropping the guard without calling `done` means that the installation was
+/// aborted and the replica's state is unknown. All later local (unreplicated) writes fail.
 pub(crate) struct Replacing<'a> {
     lane: &'a StateWriteLock,
     done: bool,
@@ -61,8 +62,8 @@ impl StateWriteLock {
         Arc::new(StateWriteLock { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
-    /// Locks the state for apply, waiting for any running local write. Unlike a local write this cannot fail, because
-    /// entries are only applied while the replica is running.
+    /// Locks the state for applying entries, after any running local write has finished. Does not check whether the
+    /// replica has stopped, because a stopped replica applies no entries.
     pub(crate) fn apply(&self) -> ApplyGuard<'_> {
         ApplyGuard { _phase: self.phase.lock() }
     }

@@ -1,12 +1,12 @@
 //! Delays and batches the commit index updates that a leader sends to followers.
 //!
-//! openraft announces each commit immediately, with an empty append if no entry is pending. That extra append is wasted
-//! work, because no client waits for a follower to apply. A follower that learns of several commits together applies
-//! them as one batch. If a queue item is sent, delivered and acknowledged within one batch, the follower never has to
-//! store it.
+//! openraft tells followers about each commit immediately, with an empty append if no entry is pending. That extra
+//! append is wasted work, because no client waits for a follower to apply entries. A follower that learns of several
+//! commits together applies the entries as one batch. If a queue item is sent, delivered and acknowledged within one
+//! batch, the follower never has to store the item.
 //!
-//! Raft allows a leader to send an older commit index than its own. The cost is that a new leader has a few more
-//! entries to apply.
+//! The delay is safe, because Raft allows a leader to send an older commit index than its own. The cost of the delay is
+//! that a follower has a few more entries to apply when it becomes leader.
 
 use std::time::Duration;
 
@@ -18,17 +18,17 @@ use tokio::time::{Instant, timeout_at};
 use crate::stored_log::index_after;
 use crate::types::{LogId, Raft};
 
-/// Number of unannounced commits at which the leader announces them without waiting for the delay. Kept small, because
-/// a follower answers no append while it applies the announced entries.
+/// Once this many commits are unknown to a follower, the leader sends the commit index without further delay. The
+/// number is small, because a follower answers no append while it applies the newly committed entries.
 const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
-/// Wraps the stream of append requests to one follower, announcing each commit up to `delay` late.
+/// Wraps the stream of append requests to one follower, so that the follower learns of each commit up to `delay` late.
 ///
-/// The first request is passed on unchanged, because it may probe for the point where the logs diverge. Later requests
-/// are sent only after earlier ones succeeded, so they are not probes. A later request without entries can therefore be
-/// dropped in favour of the next one.
+/// The first request is passed on unchanged, because it may be a probe for the point where the two logs diverge.
+/// openraft sends further requests only after the first one has succeeded, so they are never probes. If one of these
+/// further requests has no entries, the wrapper may drop it and send the next request instead.
 pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + 'static,
@@ -43,7 +43,7 @@ struct Session {
     is_first: bool,
     /// Last commit announced to the follower.
     announced: Option<LogId>,
-    /// Deadline for announcing a newer commit.
+    /// Time by which a newer commit index must be sent to the follower.
     due: Option<Instant>,
 }
 
@@ -67,9 +67,9 @@ impl Session {
         Some(Request { leader_commit: self.announced, ..request })
     }
 
-    /// True if announcing the commit index can be left to a later request. This requires that few commits are
-    /// unannounced, and that `request` carries an uncommitted entry. openraft sends another request once that entry is
-    /// committed.
+    /// True if the leader may omit the new commit index from `request` and send it with a later request. Two conditions
+    /// must hold. Fewer than `MAX_UNANNOUNCED_COMMITS` commits are unknown to the follower. And `request` carries an
+    /// uncommitted entry, whose commit will make openraft send the later request.
     fn can_delay_commit_notice(&self, request: &Request) -> bool {
         let committed_end = index_after(request.leader_commit);
         let sent_end = index_after(request.entries.last().map(|entry| entry.log_id));

@@ -39,7 +39,8 @@ use crate::{PeerAddress, Reply};
 
 pub(crate) type OpenraftHandle = openraft::Raft<Raft, Applier>;
 
-/// A handle to one replica. Clones are cheap and mean the same replica. Dropping all of them does not stop it.
+/// A handle to one replica of a Raft group. Clones are cheap and refer to the same replica. The replica keeps running
+/// even if all handles are dropped.
 #[derive(Clone)]
 pub struct Group(pub(crate) Arc<Replica>);
 
@@ -53,7 +54,7 @@ pub(crate) struct Replica {
     pub(crate) leadership: watch::Receiver<Leadership>,
     /// This replica's leader term, or `None` if it is not the leader or has lost contact with its quorum.
     pub(crate) leading: watch::Receiver<Option<LeaderTerm>>,
-    /// One permit for each proposal that may wait for its reply.
+    /// Limits the number of pending proposals. Each proposal holds one permit while it waits for its reply.
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
     pub(crate) heard: Arc<LastLeaderContact>,
@@ -98,19 +99,19 @@ impl Group {
         })
     }
 
-    /// Appends a payload and returns the reply from applying it on this replica. With `bound_to`, the payload is
-    /// appended only in that leader term. Fails as soon as leadership is lost, or the quorum has been silent long
-    /// enough for followers to start an election.
+    /// Appends a payload and returns the reply from applying it on this replica. If `bound_to` is set, the payload is
+    /// appended only during that leader term. Fails as soon as this replica loses leadership. Also fails once a quorum
+    /// has not answered for long enough that followers could start an election.
     pub async fn propose(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Reply, ProposeError> {
         self.begin(payload, bound_to).await?.outcome().await
     }
 
-    /// The first half of [`Self::propose`]: returns once the payload is in this replica's log. A later proposal in the
-    /// same leader term is appended after it, or not at all.
+    /// Proposes a payload, and returns once the payload is in this replica's log. [`Self::propose`] also waits for the
+    /// outcome. A later proposal in the same leader term can only be appended after this payload.
     ///
-    /// Returning as soon as openraft has the payload would be too early. openraft rejects proposals while the leader's
-    /// lease is expired, but accepts the next one in the same term once a follower has answered. A later proposal could
-    /// then be appended without this one.
+    /// Returning as soon as openraft has received the payload would be too early. openraft rejects proposals while the
+    /// leader's lease is expired. Once a follower has answered, openraft accepts proposals again, in the same term. So
+    /// openraft could reject this payload and still append the caller's next payload.
     pub async fn begin(&self, payload: Bytes, bound_to: Option<LeaderTerm>) -> Result<Proposed, ProposeError> {
         let replica = self.0.clone();
         let mut leading = replica.leading.clone();
@@ -124,19 +125,20 @@ impl Group {
         tokio::select! {
             biased;
             () = appended.notified() => Ok(proposed),
-            // If the proposal is answered before it is appended to the log, openraft has rejected it.
+            // A proposal that gets its outcome before it is appended to the log was rejected by openraft.
             refused = proposed.settled() => Err(refused.err().unwrap_or(ProposeError::Unknown)),
         }
     }
 
-    /// Returns once this replica is known to lead and has applied everything acknowledged before the call.
+    /// Returns once this replica has confirmed that it is still the leader, and has applied all writes acknowledged
+    /// before the call.
     pub async fn read_barrier(&self) -> Result<(), BarrierError> {
         let replica = &*self.0;
         if replica.node.is_damaged() {
             return Err(BarrierError::Stopped);
         }
-        // A leader that cannot reach a quorum fails the read after one lease (`election_timeout_max`). Allow twice that
-        // time before giving up on openraft.
+        // If the leader cannot reach a quorum, openraft fails the read after one leader lease (`election_timeout_max`).
+        // Wait at most two leases for openraft's answer.
         let limit = 2 * replica.node.options.election_timeout_max;
         let read = timeout(limit, replica.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         match read {
@@ -153,15 +155,15 @@ impl Group {
     }
 
     /// Changes state on this replica only, without replication. `build` reads the current state and fills the write
-    /// batch. No entry is applied and no snapshot is installed between its reads and the write. Returns once the writes
-    /// are readable.
+    /// batch. No entry is applied and no snapshot is installed between the reads of `build` and the write. Returns once
+    /// the writes are readable.
     ///
-    /// The writes are not synced. A crash that loses them also loses everything applied after them. They are included
-    /// in the snapshots that this replica sends.
+    /// The writes are not synced. If a crash loses these writes, the crash also loses all entries applied after them.
+    /// Snapshots that this replica sends include the writes.
     ///
-    /// The new data must be equivalent, for every reader, to the data it replaces, or the replicas diverge. `build`
-    /// blocks apply, so it should read and write little and do no heavy computation. During a snapshot installation the
-    /// call waits.
+    /// Every reader must get the same results from the new data as from the replaced data, or the replicas diverge.
+    /// `build` blocks apply, so `build` should read and write little and do no heavy computation. If a snapshot is
+    /// being installed, the call waits for the installation to finish.
     ///
     /// # Panics
     /// If a key is not in `Family::State` under this group and [`LOCAL_CLASS`](crate::LOCAL_CLASS).
@@ -172,9 +174,9 @@ impl Group {
         self.0.lane.write_local(build).await
     }
 
-    /// Transfers leadership to a fully caught-up voter and returns the new leader. New proposals are rejected
-    /// meanwhile, and pending ones finish first. Makes one attempt; if that is lost, the group has no leader until the
-    /// next election.
+    /// Transfers leadership to a fully caught-up voter and returns the new leader. During the transfer, this replica
+    /// rejects new proposals and lets pending proposals finish. The transfer request is sent only once. If the request
+    /// is lost, the group has no leader until the next election.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, TransferError> {
         let replica = &*self.0;
         let deadline = Instant::now() + replica.node.options.transfer_timeout;
@@ -190,10 +192,12 @@ impl Group {
         replica.wait_for_new_leader(deadline).await
     }
 
-    /// Adds a learner and returns without waiting for it to catch up. Its progress is in [`GroupStatus::matched`].
+    /// Adds a learner and returns without waiting for the learner to catch up. [`GroupStatus::matched`] shows the
+    /// learner's progress.
     ///
-    /// openraft's blocking mode is not used: it treats a learner that lags by a few thousand entries as caught up, so
-    /// with a short log it accepts a learner that never answered.
+    /// This method does not use openraft's option to wait for the learner. openraft treats a learner that lags by a few
+    /// thousand entries as caught up. If the whole log is shorter than that, even a learner that never answered counts
+    /// as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
         let added = self.0.raft.add_learner(replica.0, address, false).await;
         added.map(|_| ()).map_err(|error| self.0.membership_error(error))
@@ -206,8 +210,8 @@ impl Group {
         removed.map(|_| ()).map_err(|error| self.0.membership_error(error))
     }
 
-    /// Makes exactly these members the voters and removes the other voters. They must be voters or learners already.
-    /// Fails if the membership changes concurrently.
+    /// Makes exactly the replicas in `voters` the group's voters, and removes the other voters from the group. Each
+    /// replica in `voters` must already be a voter or a learner. Fails if the membership changes concurrently.
     pub async fn change_members(&self, voters: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
         let last_membership_log_id = *self.0.metrics().membership_config.log_id();
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
@@ -287,7 +291,8 @@ pub struct Proposed {
 type Written = Result<ClientWriteResponse<Raft>, ClientWriteError<Raft>>;
 
 impl Proposed {
-    /// The second half of [`Group::propose`].
+    /// Waits until this replica has applied the proposal, and returns the state machine's reply. [`Group::propose`]
+    /// calls this method after [`Group::begin`].
     pub async fn outcome(mut self) -> Result<Reply, ProposeError> {
         self.settled().await
     }
@@ -411,7 +416,7 @@ impl Replica {
     }
 }
 
-/// Returns the target for a leadership transfer, if any voter has the whole log.
+/// Returns a voter that has the whole log and responded within `heard_within`, as the target for a leadership transfer.
 fn find_caught_up_voter(metrics: &RaftMetrics<Raft>, heard_within: Duration) -> Option<ReplicaId> {
     let matched = metrics.replication.as_ref()?;
     let heard = metrics.heartbeat.as_ref()?;

@@ -1,8 +1,9 @@
-//! The Raft log of one group. openraft writes and reads it, and apply waits for its writes.
+//! The Raft log of one group. openraft writes and reads the log. An entry is applied only after it is written to the
+//! engine.
 //!
-//! The log positions in memory are authoritative; the engine follows in order, through the log writer's queue. An
-//! appended entry is readable at once (from the cache), is written later, and becomes durable later still. Methods that
-//! must not be called concurrently say so.
+//! The log positions in memory are authoritative. The log writer's queue brings the engine up to date later, in the
+//! same order. An appended entry goes through three stages: readable from the cache at once, then written to the
+//! engine, then synced. Methods that must not be called concurrently say so.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +27,7 @@ pub(crate) struct GroupLog {
     pub(crate) group: GroupId,
     engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
-    /// Every entry before this index is written.
+    /// Every entry before this index is written to the engine, but not necessarily synced.
     written_end: Arc<watch::Sender<u64>>,
     /// Fully replicated index: all entries before it are committed and durable on every replica.
     held_by_all: AtomicU64,
@@ -43,10 +44,11 @@ struct LogState {
     start: u64,
     last: Option<LogId>,
     cache: LogCache,
-    /// Byte offsets within the log. Covers entries appended since the replica was opened. Older entries are added once
-    /// the startup scrub has read them.
+    /// Byte offsets within the log. At first they cover only the entries appended since the replica was opened. Offsets
+    /// of older entries are added once the background verification of the log (the scrub) has read those entries.
     milestones: Milestones,
-    /// Progress of the scrub of the entries that existed at startup. `None` once it is complete.
+    /// Progress of the background verification (scrub) of the entries that existed at startup. `None` once the scrub is
+    /// complete.
     scrubbing: Option<ScrubProgress>,
 }
 
@@ -115,15 +117,15 @@ impl GroupLog {
         Ok(())
     }
 
-    /// Records the commit position in memory. It is persisted with the next append.
+    /// Records the last committed log id in memory. The next append writes this log id to the engine.
     pub(crate) fn note_committed(&self, committed: Option<LogId>) {
         let mut state = self.state.lock();
         state.committed = committed;
         state.committed_changed = true;
     }
 
-    /// Makes entries readable and queues them for writing. `acknowledge` is called once they are durable. Must not be
-    /// called concurrently.
+    /// Makes entries readable and queues them for writing. `acknowledge` is called once the entries are durable. Must
+    /// not be called concurrently.
     pub(crate) async fn append(
         &self,
         entries: impl IntoIterator<Item = Entry>,
@@ -167,8 +169,8 @@ impl GroupLog {
         batch
     }
 
-    /// Deletes the entries after `last` and returns once that is durable, so that they cannot reappear next to a later
-    /// vote or append after a crash. Must not be called concurrently.
+    /// Deletes the entries after `last`, and returns once the deletion is durable. Without that wait, a crash could
+    /// bring the deleted entries back alongside a later vote or later entries. Must not be called concurrently.
     pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), WriterGone> {
         let (from, to) = {
             let mut state = self.state.lock();
@@ -191,8 +193,8 @@ impl GroupLog {
     }
 
     /// Deletes the entries up to `to`, inclusive, without waiting for the write. If a crash loses the deletion, the log
-    /// is merely longer. The state from applying these entries was written earlier, so a crash cannot keep the deletion
-    /// and lose that state. Must not be called concurrently.
+    /// is merely longer. The state changes of these entries were written before the deletion, and a crash loses only
+    /// the newest writes. So a crash never loses both an entry and its state changes. Must not be called concurrently.
     pub(crate) async fn purge(&self, to: LogId) -> Result<(), WriterGone> {
         let (from, old_end, end) = {
             let mut state = self.state.lock();
@@ -232,7 +234,7 @@ impl GroupLog {
         }
     }
 
-    /// Returns once the entry at `index` is written.
+    /// Returns once the entry at `index` is written to the engine, which may be before it is synced.
     pub(crate) async fn written(&self, index: u64) -> Result<(), WriterGone> {
         let mut end = self.written_end.subscribe();
         if *end.borrow_and_update() > index {
@@ -244,7 +246,8 @@ impl GroupLog {
         }
     }
 
-    /// Treats every index as written, because openraft's storage test suite applies entries that it never appended.
+    /// Makes apply stop waiting for log entries to be written to the engine. openraft's storage test suite needs this,
+    /// because the suite applies entries that it never appended.
     #[cfg(test)]
     pub(crate) fn count_all_as_written(&self) {
         self.written_end.send_replace(u64::MAX);
@@ -276,7 +279,8 @@ impl GroupLog {
             };
             let found = self.read_stored(next, stored_to, &mut read)?;
             let state = self.state.lock();
-            // A missing entry is damage, unless the log was truncated or purged while the lock was released.
+            // A missing entry means that the store is damaged, unless the entry was truncated or purged while the lock
+            // was released.
             if found < stored_to && !read.is_full() && state.start <= found && found < state.end() {
                 return Err(EngineError::Damaged(format!(
                     "group {} lacks log entry {found} of its log {}..{}",
@@ -306,13 +310,14 @@ impl GroupLog {
         Ok(next)
     }
 
-    /// Returns the oldest index to keep in order to retain about `keep_bytes` of log, or `None` if the known log is
-    /// smaller.
+    /// Returns the index before which entries can be purged so that about `keep_bytes` of log remain. Returns `None` if
+    /// the entries measured so far do not exceed `keep_bytes`.
     pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {
         self.state.lock().milestones.oldest_index_to_keep(keep_bytes)
     }
 
-    /// Returns the index below which every replica has the log, or zero if no leader has reported it yet.
+    /// Returns the fully replicated index: every replica has all log entries before this index. Returns zero until a
+    /// leader has reported the index.
     pub(crate) fn held_by_all(&self) -> u64 {
         self.held_by_all.load(Ordering::Relaxed)
     }
@@ -322,21 +327,22 @@ impl GroupLog {
         self.held_by_all.fetch_max(end, Ordering::Relaxed);
     }
 
-    /// Returns the size of the log in bytes. Entries that existed at startup are counted only once the scrub has read
-    /// them all.
+    /// Returns the size of the log in bytes. The size includes the entries that existed at startup only after the
+    /// background check of the log (the scrub) has read all of them.
     pub(crate) fn measured_log_bytes(&self) -> u64 {
         self.state.lock().milestones.bytes()
     }
 
     /// Verifies about `max_bytes` more of the entries that existed at startup, checking for corruption and gaps.
-    /// Returns true if entries remain. Blocks in the engine. Must not be called concurrently.
+    /// Returns true if unverified entries remain. Blocks the thread while the engine reads. Must not be called
+    /// concurrently.
     pub(crate) fn scrub(&self, max_bytes: usize) -> Result<bool, EngineError> {
         let Some(range) = self.state.lock().scrubbing.as_ref().map(ScrubProgress::rest) else { return Ok(false) };
         let sizes = self.read_sizes(range.clone(), max_bytes);
         let sizes = self.engine.damage().reporting(sizes)?;
         let mut state = self.state.lock();
         let LogState { scrubbing: Some(scrubbing), milestones, .. } = &mut *state else { return Ok(false) };
-        // A missing entry is damage, unless the log was truncated or purged in the meantime.
+        // A missing entry means that the store is damaged, unless the entry was truncated or purged during the read.
         let missing = scrubbing.add(range.start, &sizes, max_bytes);
         if let Some(index) = missing {
             drop(state);

@@ -23,9 +23,9 @@ use crate::{PeerCall, PeerError, PeerHandler};
 
 /// Interval at which a delayed append checks whether the store's write pressure has dropped.
 const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Time that a heartbeat waits for openraft's answer, which can be held up by syncs of later entries. After that, the
-/// handler checks durability itself. Most heartbeats are answered sooner, and a leader expects the answer within 300
-/// ms.
+/// Time that the handler waits for openraft to answer a heartbeat. openraft's answer can be late, because openraft also
+/// waits for later log entries to be synced. After this time, the handler itself checks whether the log is synced far
+/// enough to answer. Most heartbeats are answered sooner, and a leader expects the answer within 300 ms.
 const HEARTBEAT_SYNC_WAIT: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
@@ -34,7 +34,7 @@ impl PeerHandler for Handler {
     fn handle(&self, call: PeerCall) -> PeerFuture {
         let shared = self.0.clone();
         Box::pin(async move {
-            // This node's data cannot be trusted, so it rejects all calls.
+            // The data in a damaged store cannot be trusted, so this node rejects all calls from peers.
             if shared.is_damaged() {
                 return Err(PeerError::Refused("the store of this node is damaged".into()));
             }
@@ -78,15 +78,16 @@ impl Replica {
         let held_by_all = request.held_by_all;
         let request = wire::append_from_wire(request)?;
         let response = if request.entries.is_empty() {
-            // Heartbeats bypass the concurrency and write pressure limits below. Otherwise they would fail in a busy
-            // group, and its leader would step down.
+            // Heartbeats bypass the limits on concurrent appends and on store overload in the other branch. With those
+            // limits, heartbeats would fail in a busy group, and the group's leader would step down.
             self.answer_empty_append(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
             self.wait_for_store_capacity(self.node.options.append_timeout).await?;
             self.raft.append_entries(request).await.map_err(stopped)?
         };
-        // A sender with an outdated vote is not the leader, and must not delay this replica's next election.
+        // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
+        // the leader, and must not delay this replica's next election.
         if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
             self.heard.leader();
             self.log.update_fully_replicated_index(held_by_all);
@@ -94,10 +95,11 @@ impl Replica {
         Ok(encode(wire::append_response_to_wire(response)))
     }
 
-    /// Answers an append without entries (a heartbeat or commit update) once its vote and previous entry are durable.
+    /// Answers an append without entries: a heartbeat or a commit index update. Answers as soon as the request's vote
+    /// and the log up to the request's `prev_log_id` are durable.
     ///
-    /// openraft would also wait for later entries to be synced. On a slow disk the leader's heartbeats would then time
-    /// out and it would step down.
+    /// openraft alone would not answer until all later entries are synced as well. On a slow disk, that wait would make
+    /// the leader's heartbeats time out, and the leader would step down.
     async fn answer_empty_append(
         &self,
         request: AppendEntriesRequest<Raft>,
@@ -114,19 +116,20 @@ impl Replica {
         }
     }
 
-    /// Returns once this replica follows the leader of `named` and its log is durable up to that point. Otherwise never
-    /// returns.
+    /// Returns once this replica follows the leader in `named.vote` and has synced its log up to `named.last_log_id`.
+    /// Never returns if the replica follows a different leader.
     async fn wait_until_durable_under_leader(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
-        // openraft's core task handles requests in order, so it runs this vote check after processing the heartbeat. By
-        // then the heartbeat may have been answered and the receiver dropped, so a failed send is ignored.
+        // Ask openraft's core task whether this replica's vote equals the heartbeat's vote. The core task handles
+        // requests in order, so it has processed the heartbeat before it runs this check. The send fails harmlessly if
+        // the heartbeat was already answered, which drops the receiver.
         let (found, follows) = oneshot::channel();
         let look = move |state: &RaftState<Raft>| {
             let _ = found.send(*state.vote_ref() == vote);
         };
         let follows = self.raft.external_request(look).await.is_ok() && follows.await.unwrap_or(false);
-        // Compare the vote as well as the log id: entries made durable under a later leader may differ from this
-        // leader's.
+        // Compare the vote as well as the log id. Entries that were synced under a later leader may differ from the
+        // entries of the leader that sent the heartbeat.
         let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
         let mut durable = self.raft.watch_log_progress();
         if !follows || durable.wait_until(|durable| durable.as_ref().is_some_and(holds)).await.is_err() {
@@ -134,9 +137,9 @@ impl Replica {
         }
     }
 
-    /// Makes incoming entries and snapshot parts wait while the store is under write pressure. They must be held back
-    /// here, because an entry cannot be rejected once it is appended. Heartbeats and votes still pass, so the leader is
-    /// not deposed. Returns `Busy` after half of `caller_timeout`.
+    /// Delays incoming entries and snapshot parts while the store is too far behind with flushes and compactions. The
+    /// delay must come before the append, because an appended entry cannot be rejected any more. Heartbeats and votes
+    /// are not delayed, so the leader stays in office. Returns `Busy` after waiting for half of `caller_timeout`.
     async fn wait_for_store_capacity(&self, caller_timeout: Duration) -> Result<(), PeerError> {
         let deadline = Instant::now() + caller_timeout / 2;
         while self.node.engine.pressure() >= 1.0 {
@@ -198,8 +201,8 @@ impl Replica {
         }
     }
 
-    /// Returns this replica's vote if it is higher than the sender's, in which case the finished snapshot would be
-    /// rejected.
+    /// Returns this replica's vote if it is higher than `vote`, the vote of the snapshot's sender. openraft would
+    /// reject a snapshot from that sender.
     fn higher_vote(&self, vote: &Vote) -> Option<Vote> {
         let known = self.raft.server_metrics().borrow_watched().vote;
         (known > *vote).then_some(known)

@@ -28,7 +28,7 @@ use crate::{LOCAL_CLASS, wire};
 const ENTRY: u8 = b'e';
 const ENTRY_KEY_BYTES: usize = 11;
 
-/// A class byte greater than that of any state key.
+/// Upper bound for the key class, the byte after the group id in a state key. No key uses this value.
 const NO_CLASS: u8 = 0xff;
 
 const KIND_BLANK: u8 = 0;
@@ -78,8 +78,8 @@ pub(crate) fn membership(group: GroupId) -> Vec<u8> {
 }
 
 /// Returns the range of a group's keys in the state column family. The range ends at the group id followed by the
-/// unused byte 0xff, not at the next group's first key. An engine that replaces a range may treat its end as inclusive,
-/// and the range would then overlap the next group.
+/// unused byte 0xff. The next group's first key would be an unsafe end, because an engine may treat the end as
+/// inclusive when it replaces a range.
 pub fn state(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }

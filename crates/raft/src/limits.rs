@@ -3,15 +3,16 @@
 /// Maximum bytes of entries in one append. gRPC receivers reject more than 4 MiB by default, and one frame must not
 /// block the stream for long. An append carries at least one entry, however large.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Maximum bytes and requests in one batch of the log writer. Limits how much shares one sync and how long one write
-/// blocks.
+/// Maximum bytes and requests in one batch of the log writer. The limits bound the amount of data per sync, and the
+/// time for which one write blocks.
 pub const MAX_WRITE_BATCH_BYTES: usize = 1 << 20;
 pub const MAX_WRITE_BATCH_REQUESTS: usize = 1_024;
 /// Maximum number of entries in one apply batch. Limits its memory and the latency of its first entry.
 pub const MAX_APPLY_ENTRIES: usize = 256;
 /// Maximum size of one snapshot part. Small compared with the transport's buffers.
 pub const MAX_SNAPSHOT_PART_BYTES: usize = 256 << 10;
-/// Maximum bytes of log read in one scrub step, during which the replica's other background work waits.
+/// Maximum bytes that one step of the log verification after startup (the scrub) reads. The replica's other background
+/// work waits during a step.
 pub const MAX_SCRUB_BYTES: usize = 256 << 10;
 /// Maximum number of log entries that a purge deletes individually. More are deleted with one range delete.
 pub const MAX_POINT_DELETES: u64 = 4_096;
@@ -21,8 +22,9 @@ pub const MAX_QUEUED_LOG_WRITES: usize = 4_096;
 pub const MAX_UNSYNCED_BATCHES: usize = 1_024;
 /// Maximum payload bytes in one apply batch, unless a single entry is larger.
 pub const MAX_APPLY_BYTES: usize = 4 << 20;
-/// Maximum number of snapshots that a node sends at once. Each pins old data and competes with appends.
+/// Maximum number of snapshots that a node sends at once. Each transfer keeps the engine from deleting old data, and
+/// competes with log replication.
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
-/// Maximum number of concurrent appends per group. More are rejected as busy, so that a slow group does not block
-/// others.
+/// Maximum number of concurrent appends per group. Further appends are rejected as busy, so that a slow group does not
+/// block other groups.
 pub const MAX_CONCURRENT_APPENDS: usize = 64;

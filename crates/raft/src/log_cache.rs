@@ -1,9 +1,10 @@
 //! Caches the newest entries of each group's log, so that replication and apply rarely read the engine.
 //!
-//! Entries that are not yet written to the engine are never evicted, because they exist nowhere else. Apart from that,
-//! all groups of a node share one memory budget. A group evicts its oldest entries when two conditions hold: the node
-//! uses over half of the budget, and the group holds more than an equal share of that half. So a busy group can use the
-//! memory that idle groups leave free, and is never permanently crowded out by them.
+//! Entries that are not yet written to the engine are never evicted, because they exist nowhere else. All groups of a
+//! node share one memory budget for their caches. While the node uses at most half of the budget, no group evicts
+//! entries. Above half, a group evicts its oldest entries if it holds more than its share: half the budget divided by
+//! the number of groups. So a busy group can use the memory that idle groups leave free, and idle groups never crowd a
+//! busy group out for good.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

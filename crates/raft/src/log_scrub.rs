@@ -1,8 +1,8 @@
 //! Scrubs the log: after startup, reads and verifies all existing entries once.
 //!
-//! An old entry is otherwise read only when a follower needs it, which is too late to discover corruption. So all
-//! retained entries are read soon after startup, in small steps and one group at a time. The scrub also measures the
-//! log's size, which is needed to enforce the limit on retained bytes.
+//! Without the scrub, a replica would read an old entry only when a follower needs it, which is too late to discover
+//! corruption. The scrub reads all retained entries soon after startup, in small steps and one group at a time. The
+//! scrub also measures the log's size, which a purge needs to enforce the limit on retained bytes.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use crate::pace::transfer_duration;
 /// Interval at which a waiting scrub checks whether another group's scrub has finished.
 const TURN_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Scrubs one log, in steps that the replica's background task runs when they are due.
+/// Reads and verifies one group's log after startup. The replica's background task runs the verification in small
+/// steps.
 pub(crate) struct LogScrub {
     log: Arc<GroupLog>,
     bytes_per_second: u64,
@@ -45,7 +46,8 @@ impl LogScrub {
         sleep_until(self.next_step).await;
     }
 
-    /// Scrubs the next chunk, unless another group is scrubbing. Reports damage to the store. An error ends the scrub.
+    /// Reads and verifies the next chunk of the log, unless another group is verifying its log. Marks the store as
+    /// damaged if an entry is corrupt or missing. After an error, no further chunk is read.
     pub(crate) fn step(&mut self) -> Result<(), EngineError> {
         if self.permit.is_none() {
             self.permit = self.turn.clone().try_acquire_owned().ok();
@@ -85,8 +87,9 @@ impl ScrubProgress {
         self.rest.is_empty()
     }
 
-    /// Records the sizes of consecutive entries that were read starting at index `from`. A read that ended before
-    /// `max_bytes` has hit an absent entry. Returns that entry's index if the log should contain it.
+    /// Records the sizes of consecutive entries that were read starting at index `from`. If the sizes total less than
+    /// `max_bytes`, the read stopped because the next entry was absent. Returns the absent entry's index if the log
+    /// should contain that entry.
     pub(crate) fn add(&mut self, from: u64, sizes: &[u64], max_bytes: usize) -> Option<u64> {
         for (index, bytes) in (from..).zip(sizes) {
             if self.rest.contains(&index) {

@@ -76,9 +76,9 @@ impl RaftLogReader<Raft> for LogStore {
     /// Reads the entries for one append, limited in bytes (openraft limits their number). Returns no entries if `start`
     /// was purged, because sending later entries would leave a gap in the peer's log.
     ///
-    /// openraft's contract asks for at least one entry. But the openraft version that we use handles an empty result:
-    /// it warns and retries after 10 ms. An error would stop the replica instead. Recheck this with each openraft
-    /// upgrade.
+    /// openraft's documentation requires this method to return at least one entry. But the openraft version that we use
+    /// handles an empty result: it warns and retries after 10 ms. Returning an error instead would stop the replica.
+    /// Check after each openraft upgrade that an empty result is still handled.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let entries = self.0.read(start, end, MAX_APPEND_BYTES).map_err(io::Error::other)?;
         let follows = entries.first().is_some_and(|first| first.log_id.index == start);
@@ -104,7 +104,7 @@ impl RaftLogReader<Raft> for LogStore {
                 }
                 match log.read_for_apply(next, to) {
                     Ok(entries) => {
-                        // An empty batch means that the log ends before the range does.
+                        // If the read returned no entries, the log ends before `to`, so end the stream.
                         next = entries.last().map_or(to, |last| last.log_id.index + 1);
                         piece = entries.into_iter();
                     }

@@ -1,11 +1,14 @@
 //! Makes the Raft logs durable: one write queue for all groups, with group commit.
 //!
-//! Two step functions share the work. The writer writes the queued requests as one batch without a sync and marks them
-//! as written, after which they may be applied. The syncer syncs whenever there are unsynced writes, and only then
-//! acknowledges them. Writes made during one sync share the next, so batching needs no timer.
+//! A writer and a syncer share the work. The writer writes the queued requests to the engine as one batch, without a
+//! sync. Entries may be applied as soon as they are written. The syncer syncs the engine whenever there are unsynced
+//! writes, and acknowledges the writes after the sync. All writes made during one sync wait for the next sync together,
+//! so batching needs no timer.
 //!
-//! Invariants: requests are written in queue order; a write is acknowledged only after a later sync succeeded; after an
-//! engine error nothing is acknowledged.
+//! Invariants:
+//! - Requests are written in queue order.
+//! - A write is acknowledged only after a later sync has succeeded.
+//! - After an engine error, no write is acknowledged.
 
 use std::sync::Arc;
 
@@ -29,8 +32,8 @@ pub enum Step {
     Fatal(EngineError),
 }
 
-/// Writes the log requests that groups queue. Has no thread of its own: the owner calls `step` on a thread, or in a
-/// task in simulation.
+/// Writes the log requests that the groups have queued. The writer has no thread of its own. Its owner calls `step` in
+/// a loop: on a thread in production, or in a task in simulation.
 pub struct LogWriter {
     engine: Arc<dyn Engine>,
     requests: mpsc::Receiver<Request>,
@@ -39,7 +42,8 @@ pub struct LogWriter {
     failed: Option<EngineError>,
 }
 
-/// Syncs what the writer wrote, and acknowledges it. Owns no thread.
+/// Syncs the log writer's writes to disk, and then acknowledges them. The syncer has no thread of its own: its owner
+/// calls `step` in a loop.
 pub struct LogSyncer {
     engine: Arc<dyn Engine>,
     written: mpsc::Receiver<Vec<Acknowledge>>,
@@ -56,14 +60,16 @@ pub(crate) struct LogQueue {
 
 enum Request {
     Write(LogWrite),
-    /// A store write that bypassed this queue has failed, so the store must not be trusted any more.
+    /// Reports the error of a store write that did not go through this queue. After that error, the store must not be
+    /// trusted any more.
     Failed(EngineError),
 }
 
 /// One request to the log writer: an atomic batch of one group's writes.
 pub(crate) struct LogWrite {
     pub(crate) batch: WriteBatch,
-    /// A channel to notify after the write, and the group's new log end to send on it.
+    /// A channel and the index after the group's last entry. The log writer sends the index on the channel once the
+    /// batch is written.
     pub(crate) log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
     /// Acknowledgement to send after the sync. If `None`, this write does not trigger a sync.
     pub(crate) acknowledge: Option<Acknowledge>,
@@ -91,8 +97,9 @@ pub(crate) fn log_writer(engine: Arc<dyn Engine>) -> (LogQueue, LogWriter, LogSy
 }
 
 impl LogWriter {
-    /// Waits for queued writes and writes them as one batch of at most 1 MiB or 1,024 requests, unless one request alone
-    /// is larger. Blocks in the engine. May be dropped at an await without losing a request.
+    /// Waits for queued write requests and writes them to the engine as one batch. A batch holds at most 1 MiB or 1,024
+    /// requests, unless one request alone is larger. Blocks the thread while the engine writes. Cancel-safe: dropping
+    /// the future loses no request.
     pub async fn step(&mut self) -> Step {
         if let Some(error) = &self.failed {
             return Step::Fatal(error.clone());
@@ -151,8 +158,8 @@ fn write(
 }
 
 impl LogSyncer {
-    /// Waits until something is written but not synced, syncs, and acknowledges in order what was written before the
-    /// sync. Blocks in the engine. May be dropped at an await without losing an acknowledgement.
+    /// Waits for unsynced writes and syncs the engine. Then acknowledges, in order, the writes that were made before
+    /// the sync. Blocks the thread during the sync. Cancel-safe: dropping the future loses no acknowledgement.
     pub async fn step(&mut self) -> Step {
         if self.gather().await { self.sync() } else { Step::Closed }
     }
@@ -166,8 +173,8 @@ impl LogSyncer {
         true
     }
 
-    /// The blocking part of a step: syncs all writes so far. Separate so that a simulation can add disk latency before
-    /// it.
+    /// Syncs all writes so far, blocking the thread. This second half of `step` is a separate method, so that a
+    /// simulation can add disk latency before the sync.
     pub fn sync(&mut self) -> Step {
         if let Some(error) = &self.failed {
             return Step::Fatal(error.clone());
@@ -192,7 +199,7 @@ impl Acknowledge {
         match self {
             Acknowledge::Append(callback) => callback.io_completed(Ok(())),
             Acknowledge::Waiting(waiting) => {
-                // The waiter may have stopped; its write is durable regardless.
+                // Sending fails if the task that queued the write has stopped waiting. The write is durable anyway.
                 let _ = waiting.send(());
             }
         }
@@ -227,7 +234,7 @@ impl LogQueue {
 
     /// Passes a store failure to the log writer, whose next step then returns `Step::Fatal`.
     pub(crate) async fn fail(&self, error: EngineError) {
-        // Sending fails only if the log writer has stopped, and then the process is exiting already.
+        // Sending fails only if the log writer has stopped, which means that the process is already exiting.
         let _ = self.requests.send(Request::Failed(error)).await;
     }
 

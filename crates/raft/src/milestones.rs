@@ -14,7 +14,8 @@ pub(crate) struct Milestones {
 }
 
 impl Milestones {
-    /// Adds the next log entry's size to the byte count, and records a milestone if one is due.
+    /// Adds the next log entry's size to the byte count. Records the entry's byte offset if the last recorded offset is
+    /// at least `MILESTONE_BYTES` back.
     pub(crate) fn push(&mut self, index: u64, bytes: u64) {
         if self.positions.back().is_none_or(|(_, before)| self.bytes - before >= MILESTONE_BYTES) {
             self.positions.push_back((index, self.bytes));
@@ -22,7 +23,7 @@ impl Milestones {
         self.bytes += bytes;
     }
 
-    /// Removes the entries from index `from` on. The byte count is accurate only to the nearest recorded offset
+    /// Removes the entries at and after index `from` from the byte count. The count is rounded to a recorded offset
     /// (milestone).
     pub(crate) fn truncate(&mut self, from: u64) {
         while let Some((_, before)) = self.positions.pop_back_if(|(index, _)| *index >= from) {
@@ -30,13 +31,13 @@ impl Milestones {
         }
     }
 
-    /// Removes the entries before index `to`. The byte count is accurate only to the nearest recorded offset
+    /// Removes the entries before index `to` from the byte count. The count is rounded to a recorded offset
     /// (milestone).
     pub(crate) fn remove_entries_before(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }
 
-    /// Prepends `older`, the recorded offsets of the log entries that come before the ones counted here.
+    /// Puts `older`, the byte count and offsets of earlier log entries, in front of the entries counted in `self`.
     pub(crate) fn prepend(&mut self, mut older: Milestones) {
         for (_, before) in &mut self.positions {
             *before += older.bytes;
@@ -51,7 +52,8 @@ impl Milestones {
         self.bytes - self.positions.front().map_or(self.bytes, |(_, before)| *before)
     }
 
-    /// Returns the oldest index to keep in order to retain about `keep_bytes`, or `None` if the log is smaller.
+    /// Returns the index before which entries can be purged so that about `keep_bytes` of log remain. Returns `None` if
+    /// the log is not larger than `keep_bytes`.
     pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {
         let too_old = |(_, before): &&(u64, u64)| self.bytes - before > keep_bytes;
         self.positions.iter().take_while(too_old).last().map(|(index, _)| *index)

@@ -1,8 +1,8 @@
 //! Implements openraft's network traits on top of [`PeerTransport`](crate::PeerTransport).
 //!
-//! Every call has its own deadline, because openraft does not cancel hung calls. Appends to one follower are
-//! sequential: entries proposed while one is in flight form the next. Commit index updates are delayed and batched
-//! ([`commit_notice`]).
+//! Every call has its own deadline, because openraft does not cancel hung calls. A leader has at most one append with
+//! entries in flight to each follower. Entries that are proposed in the meantime go into the next append. Commit index
+//! updates are delayed and batched ([`commit_notice`]).
 
 use std::fmt;
 use std::future::Future;
@@ -36,14 +36,14 @@ use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{Lane, PeerAddress, PeerCall, PeerError};
 
-/// Creates one replica's clients for its peers.
+/// Factory for the clients through which one replica calls its peers.
 pub(crate) struct Peers {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) replica: ReplicaId,
 }
 
-/// Calls one other replica.
+/// Client through which one replica calls another replica of its group.
 pub(crate) struct Peer {
     node: Arc<Shared>,
     log: Arc<GroupLog>,
@@ -53,7 +53,7 @@ pub(crate) struct Peer {
     appends: Appends,
 }
 
-/// The kind of appends that a peer client sends.
+/// Says whether a client for one peer sends appends with log entries, or only heartbeats.
 #[derive(Clone, Copy)]
 enum Appends {
     Entries,
@@ -135,7 +135,8 @@ impl Peer {
             CallError::Peer(PeerError::Timeout(timeout)) => {
                 RPCError::Timeout(Timeout { action, id: self.from.0, target: self.to.0, timeout })
             }
-            // `Unreachable` makes openraft back off: the peer is down, starting, or rejects this node.
+            // The peer is down, is starting, or rejects this node. Report it as `Unreachable`, which makes openraft
+            // wait before it retries.
             CallError::Peer(PeerError::Unreachable(_) | PeerError::Refused(_)) | CallError::Answer(_) => {
                 RPCError::Unreachable(Unreachable::from_string(error))
             }
@@ -157,12 +158,13 @@ impl Peer {
         let transfer = self.node.next_snapshot_transfer_id();
         while let Some(part) = parts.next_part().map_err(|error| network(error.to_string()))? {
             let deadline = match part.end {
-                // The peer installs the snapshot before it answers the last part, so that part gets the longer timeout.
+                // The last part gets the longer timeout, because the peer installs the whole snapshot before it answers
+                // that part.
                 Some(_) => self.node.options.snapshot_timeout,
                 None => self.node.options.snapshot_part_timeout,
             };
-            // Do not rate-limit the first part. A peer that is receiving another snapshot rejects it, and rejected
-            // parts would use up the rate limit.
+            // Do not count the first part against the rate limit. A peer that is receiving another snapshot rejects the
+            // first part, and repeated attempts would use up the rate limit.
             if part.sequence > 0 {
                 self.node.snapshot_pace.take(part.pairs.len()).await;
             }
@@ -242,8 +244,8 @@ impl RaftNetworkV2<Raft> for Peer {
         self.send_vote_request(kind::VOTE, request, option).await
     }
 
-    /// Sends a pre-vote request. An unreachable peer yields an error and never counts as a granted vote. Otherwise an
-    /// isolated replica would start futile elections forever.
+    /// Sends a pre-vote request. An unreachable peer yields an error and never counts as a granted vote. If unreachable
+    /// peers counted as granted votes, an isolated replica would start futile elections forever.
     async fn pre_vote(
         &mut self,
         request: VoteRequest<Raft>,

@@ -50,8 +50,8 @@ pub struct RaftNode {
 /// State shared by a node's groups, their peer clients and the call handler.
 pub(crate) struct Shared {
     pub(crate) options: RaftOptions,
-    /// Start time of the node. All groups schedule their heartbeats relative to it, so that their heartbeats can be
-    /// sent together.
+    /// Start time of the node. All groups schedule their heartbeats relative to this time, so that several groups'
+    /// heartbeats can be sent together.
     began: Instant,
     pub(crate) transport: Arc<dyn PeerTransport>,
     pub(crate) snapshot_sends: Semaphore,
@@ -60,7 +60,8 @@ pub(crate) struct Shared {
     transfers: SnapshotTransferIds,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
-    /// One permit, so that only one group at a time verifies its log after startup.
+    /// Semaphore with one permit. A group holds the permit while it verifies its log after startup, so that groups
+    /// verify their logs one at a time.
     scrub_turn: Arc<Semaphore>,
     cache: Arc<CacheBudget>,
     /// This node's replicas by group. The value is `None` while a group is being opened.
@@ -68,7 +69,8 @@ pub(crate) struct Shared {
 }
 
 impl RaftNode {
-    /// Creates the node with its log writer and syncer. The owner must keep stepping both while any group is open.
+    /// Creates the node with its log writer and log syncer. The caller must call `step` on both in a loop while any
+    /// group is open.
     pub fn new(
         options: RaftOptions,
         engine: Arc<dyn Engine>,
@@ -92,13 +94,14 @@ impl RaftNode {
         (Arc::new(RaftNode { shared: Arc::new(shared) }), writer, syncer)
     }
 
-    /// Answers peers' calls to the groups open here.
+    /// Returns the handler that answers peers' calls to the groups of this node.
     pub fn handler(self: &Arc<Self>) -> Arc<dyn PeerHandler> {
         Arc::new(Handler(self.shared.clone()))
     }
 
-    /// Opens a replica from what the engine holds of it; a new one starts empty. Runs on the caller's tokio runtime.
-    /// Entries known as committed are applied again before this returns, so that may take a while.
+    /// Opens a replica from its data in the engine. A new replica starts empty. The replica runs on the caller's tokio
+    /// runtime. The call may take a while, because it first applies the committed entries that are missing from the
+    /// stored state.
     pub async fn open(
         &self,
         group: GroupId,
@@ -181,7 +184,8 @@ impl Shared {
     }
 }
 
-/// Reserves a group's entry in the registry. Dropping it before `fill` releases the entry.
+/// Reserves a group's place in the node's map of open replicas. Dropping the reservation before `fill` is called frees
+/// the place.
 struct GroupReservation<'a> {
     shared: &'a Shared,
     group: GroupId,

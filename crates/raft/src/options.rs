@@ -6,11 +6,12 @@ use conclave_faults::{Bug, planted};
 use conclave_types::GroupId;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 
-/// Maximum delay before the metadata group's leader announces a commit to its followers. Short, because a follower's
-/// host sees a change of the cluster table only once its own replica has applied it.
+/// Maximum delay before the metadata group's leader tells its followers about a commit. The delay is short, because a
+/// host sees a change of the cluster table only after its own replica has applied the change.
 const META_COMMIT_DELAY: Duration = Duration::from_millis(5);
 
-/// Settings every group of a node shares. Timeouts must agree across a cluster within a small factor.
+/// Settings that all groups of a node share. The timeouts of different nodes in a cluster may differ only by a small
+/// factor.
 #[derive(Debug, Clone)]
 pub struct RaftOptions {
     /// Interval between a leader's heartbeats. Default 300 ms.
@@ -23,8 +24,8 @@ pub struct RaftOptions {
     /// 900 ms: a dead leader is replaced in 1.5 to 1.8 s.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
-    /// Maximum delay before a leader announces a commit to its followers. Default 100 ms. Most queue items are consumed
-    /// within that time, so followers never need to store them.
+    /// Maximum delay before a leader tells its followers about a commit. Default 100 ms. Most queue items are sent and
+    /// consumed within that time. A follower applies both steps in one batch, and never needs to store the item.
     pub commit_delay: Duration,
     /// Maximum number of entries in one append; [`crate::limits::MAX_APPEND_BYTES`] limits its size. Default 256.
     pub max_payload_entries: u64,
@@ -35,12 +36,12 @@ pub struct RaftOptions {
     pub apply_queue: u64,
     /// Growth of a group's log that triggers the next log compaction. Default 512 KiB or 50,000 entries.
     ///
-    /// The default is small because compaction purges fully replicated entries, and entries deleted while still in the
-    /// memtable are never flushed to SST files.
+    /// Each log compaction purges the entries that all replicas have. The default is small so that entries are purged
+    /// while they are still in RocksDB's memtable. RocksDB then never flushes those entries to SST files.
     pub compact_after_bytes: u64,
     pub compact_after_entries: u64,
-    /// Maximum amount of already compacted log that is kept so that a lagging replica can catch up without a snapshot.
-    /// Default 64 MiB or 10,000 entries, whichever is less.
+    /// Limits on the applied log entries that a purge keeps for a lagging replica, so that the replica needs no
+    /// snapshot to catch up. Default 64 MiB or 10,000 entries, whichever is less.
     pub keep_log_bytes: u64,
     pub keep_log_entries: u64,
     /// A learner at most this many entries behind counts as caught up. Default 500.
@@ -53,8 +54,8 @@ pub struct RaftOptions {
     pub snapshot_bytes_per_second: u64,
     /// Rate limit for reading the retained log after startup to detect corruption. Default 32 MiB per second.
     pub scrub_bytes_per_second: u64,
-    /// Timeouts of one append and of one snapshot part. Default 3 s and 15 s. Votes and heartbeats use the election
-    /// timeout.
+    /// Timeouts of one append and of one snapshot part. Default 3 s and 15 s. A vote request times out after the
+    /// election timeout, and a heartbeat after one heartbeat interval.
     pub append_timeout: Duration,
     pub snapshot_part_timeout: Duration,
     /// Timeout of a leadership transfer. Default 2 s.
@@ -134,18 +135,20 @@ impl RaftOptions {
             api_channel_size: Some(self.core_queue),
             notification_channel_size: Some(self.core_queue),
             state_machine_channel_size: Some(self.apply_queue),
-            // The replica's background task triggers snapshots and purges itself, by log bytes and entries.
+            // Turn off openraft's automatic snapshots and purges. The replica's background task triggers both, based on
+            // the log's size in bytes and in entries.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             replication_lag_threshold: self.caught_up_entries,
             install_snapshot_timeout: millis(self.snapshot_timeout),
             enable_pre_vote: Some(true),
-            // A restarted replica always begins as a follower. Applied state is not synced, so a crash can lose it. A
-            // leader that resumed leading within its lease could then serve reads that miss acknowledged writes.
+            // A restarted replica always begins as a follower. A crash can lose recently applied state, because apply
+            // does not sync its writes. If a restarted leader resumed leading at once, it could serve reads from that
+            // outdated state and miss acknowledged writes.
             enable_leader_restore: Some(planted(Bug::RestoreLeadership)),
-            // A leader that lost its quorum but still reaches some followers would, with its heartbeats, keep them from
-            // electing a new leader. So such a leader alternates between sending heartbeats and staying silent, each
-            // for this many milliseconds.
+            // A leader that lost its quorum may still reach some followers. Its heartbeats would keep those followers
+            // from electing a new leader. So a leader without a quorum alternates between sending heartbeats and
+            // staying silent, each for this many milliseconds.
             quorum_loss_probe_interval: Some(2 * election_timeout_max + 500),
             ..Config::default()
         }

@@ -49,7 +49,8 @@ mod tests {
             }
         };
         tokio::join!(transfer(), transfer());
-        // The last of the twenty chunks starts after nineteen have taken 100 ms each.
+        // The two transfers send 20 chunks in total, and the rate limit allows one chunk per 100 ms. So the last chunk
+        // starts after 1,900 ms.
         assert!(begun.elapsed().abs_diff(Duration::from_millis(1_900)) < Duration::from_millis(20));
     }
 }

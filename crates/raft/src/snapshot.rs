@@ -1,10 +1,11 @@
-//! Raft snapshots: a group's whole state as key-value pairs, read from a pinned engine view and verified by the
-//! receiver.
+//! Raft snapshots: a group's whole state as key-value pairs. The sender reads the pairs from a point-in-time view of
+//! the engine, and the receiver verifies them.
 //!
-//! A snapshot is taken on demand. The state is on disk anyway, so log compaction only records the applied log id. The
-//! applied log id and the membership are ordinary pairs of the state, so a snapshot is self-consistent. The receiver
-//! checks and stages each part as it arrives, holding only one part in memory. Once the whole snapshot is verified, the
-//! engine atomically replaces the old state with it.
+//! A snapshot's data is read only when a peer needs it. The state is on disk anyway, so a log compaction copies nothing
+//! and only records the applied log id. The applied log id and the membership are stored as ordinary pairs of the
+//! state, so they always match the rest of a snapshot. The receiver checks each part as it arrives and writes it to a
+//! staging area, holding only one part in memory. Once the whole snapshot is verified, the engine atomically replaces
+//! the old state with the snapshot.
 
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
@@ -18,7 +19,7 @@ use conclave_types::GroupId;
 use crate::keys;
 use crate::types::{SnapshotMeta, StoredMembership};
 
-/// Seed of the hash over all pairs; part of the wire format.
+/// Seed of the hash over all key-value pairs of a snapshot. The seed is part of the wire format.
 const HASH_SEED: u64 = 0;
 
 /// The data of a snapshot.
@@ -39,8 +40,8 @@ pub(crate) fn read_snapshot_meta(view: &dyn EngineView, group: GroupId) -> Resul
 }
 
 impl SnapshotState {
-    /// Copies this snapshot's data into a staging area, unless it is already in one. Installing the result replaces the
-    /// state of `group`.
+    /// Returns a staging area that holds this snapshot's data, and copies the data there if necessary. Installing the
+    /// staging area atomically replaces the state of `group`.
     pub(crate) fn staged(
         self,
         engine: &Arc<dyn Engine>,
@@ -53,8 +54,9 @@ impl SnapshotState {
         };
         let mut staging = engine.clone().stage(Family::State, keys::state(group))?;
         let (applied, membership) = (keys::applied(group), keys::membership(group));
-        // Take the applied log id and the membership from `meta`, because the view may predate the first stored
-        // membership. Staged keys must ascend, and these two sort first.
+        // Take the applied log id and the membership from `meta`, because `view` may be older than the first stored
+        // membership. Write these two keys first: a staging area needs its keys in ascending order, and these two sort
+        // before all others.
         if let Some(last) = &meta.last_log_id {
             staging.put(&applied, &keys::encode_log_id(&applied, last))?;
         }
@@ -73,7 +75,7 @@ impl SnapshotState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
-/// Adds a pair to a part: length and bytes of key and value.
+/// Appends a key-value pair to a snapshot part. Key and value are each written as a length followed by the bytes.
 fn encode_pair(part: &mut Vec<u8>, key: &[u8], value: &[u8]) -> Result<(), EngineError> {
     for bytes in [key, value] {
         let length = u32::try_from(bytes.len()).map_err(|_| EngineError::Damaged("a value over 4 GiB".into()))?;
@@ -123,7 +125,7 @@ struct ReceivedSnapshotMeta {
 }
 
 impl ReceivedSnapshotMeta {
-    /// Records the pair's value if its key is the applied log id or the membership.
+    /// Decodes and stores `value` if `key` is the key of the applied log id or of the membership.
     fn note(&mut self, group: GroupId, key: &[u8], value: &Bytes) -> Result<(), Malformed> {
         if key == keys::applied(group) {
             self.meta.last_log_id = Some(keys::decode_log_id(key, value.clone()).map_err(|_| Malformed)?);

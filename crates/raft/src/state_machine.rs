@@ -8,10 +8,12 @@ use conclave_storage::{EngineError, WriteBatch};
 /// One committed entry.
 #[derive(Debug, Clone)]
 pub struct Committed {
-    /// Position in the group's log; positions that carry no payload (blank, membership) are left out.
+    /// Index of the entry in the group's log. The state machine sees gaps in the indexes, because it never gets blank
+    /// entries or membership entries.
     pub index: u64,
     pub payload: Bytes,
-    /// True if a proposer on this node waits for the reply. Otherwise the reply is dropped.
+    /// True if the task that proposed the entry is on this node and waits for the reply. If false, the state machine's
+    /// reply is dropped.
     pub awaited: bool,
 }
 
@@ -28,8 +30,9 @@ pub enum StateMachineError {
     Entry { index: u64, reason: String },
 }
 
-/// Key class (the byte after the group id) of the state keys that a replica may rewrite without replication. Apply
-/// writes these keys too, and a local write may replace them with equivalent data.
+/// Key class (the byte after the group id) of the state keys that a replica may rewrite without replication. The state
+/// machine writes these keys when it applies entries. A replica may later replace the values with equivalent data, for
+/// example by merging a document's updates.
 pub const LOCAL_CLASS: u8 = 0x06;
 
 /// Applies committed entries of one group. All its keys are in `Family::State` and begin with the group id, big-endian,
@@ -39,7 +42,8 @@ pub trait StateMachine: Send + 'static {
     /// writes must go into `writes`. That batch is written after this call returns, atomically with the applied log id.
     fn apply(&mut self, entries: &[Committed], writes: &mut WriteBatch) -> Result<Vec<Reply>, StateMachineError>;
 
-    /// Called once the writes of the last `apply` are readable and before replies are sent. Side effects may run now.
+    /// Called once the writes of the last `apply` are readable, and before replies are sent. The state machine may run
+    /// the side effects of the applied entries in this call.
     fn written(&mut self);
 
     /// Called after a snapshot replaced the state. Everything derived from the old state must be discarded.

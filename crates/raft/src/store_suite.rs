@@ -34,8 +34,8 @@ impl StateMachine for NoopStateMachine {
     }
 }
 
-/// Builds the stores for openraft's test suite. Depending on `log_cache_bytes`, their log entries stay cached or are
-/// read from the engine every time.
+/// Builds the stores for openraft's test suite. `log_cache_bytes` decides whether a store keeps its log entries cached
+/// or reads them from the engine every time.
 struct Builder {
     log_cache_bytes: usize,
 }

@@ -1,8 +1,8 @@
 //! Loads and checks a group's stored log when a replica opens.
 //!
-//! All writes are ordered, and a crash loses only the newest ones. So the log and the stored commit, purge and applied
-//! positions stay consistent with each other after a crash, and a mismatch means that data was lost. This module checks
-//! only the first and last entries. The entries in between are verified later, by a background read (the scrub).
+//! The engine keeps all writes in order, and a crash loses only the newest writes. So after a crash, the log is still
+//! consistent with the stored commit, purge and applied indexes. An inconsistency means that the store has lost data.
+//! This module checks only the first and last entries. A background read (the scrub) verifies the other entries later.
 
 use std::ops::Range;
 
@@ -24,7 +24,8 @@ pub(crate) struct StoredLog {
 }
 
 impl StoredLog {
-    /// Reads and checks the ends of the log. Reports damage.
+    /// Reads the log's stored positions and checks its first and last entries. Marks the store as damaged if data is
+    /// corrupt or missing.
     pub(crate) fn read(engine: &dyn Engine, group: GroupId) -> Result<StoredLog, EngineError> {
         engine.damage().reporting(Self::read_without_reporting_damage(engine, group))
     }
@@ -51,7 +52,8 @@ impl StoredLog {
         }
     }
 
-    /// Describes missing data that a crash cannot explain, if there is any.
+    /// Checks the log's bounds against the purge, commit and applied indexes. Returns a description of the lost data if
+    /// a crash cannot explain a mismatch.
     fn missing(&self, oldest: Option<u64>, applied: Option<LogId>) -> Option<String> {
         let (start, end) = (index_after(self.purged), index_after(self.last));
         if let Some(oldest) = oldest
@@ -59,13 +61,13 @@ impl StoredLog {
         {
             return Some(format!("the log begins at {oldest}, and was purged up to {start}"));
         }
-        // Entries are purged only after the state written by applying them. So a crash cannot leave the applied index
-        // behind the start of the log.
+        // A replica writes the state changes of an entry before it purges that entry. A crash loses only the newest
+        // writes, so a crash cannot leave the applied index behind the start of the log.
         if index_after(applied) < start {
             return Some(format!("the state ends at {}, and the log before {start} is purged", index_after(applied)));
         }
-        // The commit index is written together with or after the entries it covers. So it cannot be past the end of the
-        // log, unless an installed snapshot has replaced those entries.
+        // The commit index is written together with or after the committed entries. So a crash cannot leave the commit
+        // index past the end of the log. The exception is an installed snapshot, which replaces committed entries.
         let committed_end = index_after(self.committed);
         if committed_end > end.max(index_after(applied)) {
             return Some(format!("the log ends at {end}, and was committed up to {committed_end}"));
@@ -96,7 +98,7 @@ mod tests {
     use super::*;
     use crate::types::LeaderId;
 
-    /// A log whose last purged, last and last committed entries have these indexes.
+    /// Returns a log with the given indexes of the last purged entry, the last entry and the last committed entry.
     fn stored(purged: Option<u64>, last: Option<u64>, committed: Option<u64>) -> StoredLog {
         StoredLog { vote: None, committed: committed.map(at), purged: purged.map(at), last: last.map(at) }
     }
@@ -125,14 +127,16 @@ mod tests {
     #[test]
     fn log_losses_that_no_crash_explains_are_reported() {
         let missing = [
-            // The oldest entries or the purge record are missing.
+            // The oldest stored entry does not directly follow the last purged entry. Either entries or the record of
+            // the last purge were lost.
             (stored(None, Some(9), None), Some(1), Some(9)),
             (stored(Some(4), Some(9), None), Some(6), Some(9)),
             (stored(Some(4), Some(9), None), Some(3), Some(9)),
-            // The applied index is missing or behind the purged index, although only applied entries are purged.
+            // The applied index is missing or behind the purged index. A crash cannot cause that, because only applied
+            // entries are purged.
             (stored(Some(4), Some(9), None), Some(5), Some(3)),
             (stored(Some(4), Some(4), None), None, None),
-            // Committed entries are missing.
+            // The commit index is past the end of the log, so committed entries were lost.
             (stored(None, Some(9), Some(10)), Some(0), Some(9)),
             (stored(None, None, Some(0)), None, None),
         ];

@@ -25,7 +25,7 @@ impl openraft::RaftTypeConfig for Raft {
     type NodeId = u64;
     type Node = PeerAddress;
     type Term = u64;
-    // openraft's default leader id, and the one that its fuzzer tests.
+    // This is openraft's default leader id type, which openraft's own fuzz tests cover.
     type LeaderId = leader_id_adv::LeaderId<u64, u64>;
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = openraft::EntryPayload<Payload, u64, PeerAddress>;
@@ -47,7 +47,8 @@ pub struct Answer<T>(pub(crate) oneshot::Sender<T>);
 
 impl<T: OptionalSend + 'static> Responder<Raft, T> for Answer<T> {
     fn on_complete(self, outcome: T) {
-        // Sending fails if the proposer has stopped waiting. It has then already been told that the outcome is unknown.
+        // Sending fails if the proposer has stopped waiting. A proposer that stopped waiting has already been told that
+        // the outcome is unknown.
         let _ = self.0.send(outcome);
     }
 }
@@ -66,7 +67,7 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Raft
 #[derive(Clone)]
 pub struct Payload {
     pub(crate) bytes: Bytes,
-    /// Notifies the local proposer once the payload is appended to the log.
+    /// Notifies the task that proposed the payload on this node, once the payload is appended to the log.
     appended: Option<Arc<Notify>>,
 }
 
@@ -111,8 +112,8 @@ impl fmt::Display for Payload {
     }
 }
 
-/// The reply from apply to the proposer; `None` for entries without a payload. The lock is never contended: openraft
-/// requires `Sync`, and a reply is only `Send`.
+/// The state machine's reply to the proposer, or `None` for an entry without a payload. The mutex is never contended.
+/// It exists only because openraft requires `Sync` and a reply is only `Send`.
 pub struct Response(Mutex<Option<Reply>>);
 
 impl Response {

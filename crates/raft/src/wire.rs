@@ -132,7 +132,8 @@ fn entry_from_wire(entry: proto::RaftEntry) -> Result<Entry, WireError> {
     Ok(Entry::new(log_id, payload))
 }
 
-/// Encodes an append request. `held_by_all` is the index below which every replica has the log.
+/// Encodes an append request. `held_by_all` tells the follower that every replica has all log entries before this
+/// index.
 pub(crate) fn append_to_wire(request: AppendEntriesRequest<Raft>, held_by_all: u64) -> proto::RaftAppendRequest {
     proto::RaftAppendRequest {
         vote: Some(vote_to_wire(&request.vote)),
@@ -242,7 +243,8 @@ pub(crate) fn transfer_response_to_wire(response: &TransferLeaderResponse<Raft>)
     proto::RaftTransferResponse { outcome: Some(outcome) }
 }
 
-/// Decodes the response to a leadership transfer. `request` supplies the expected values for errors.
+/// Decodes the response to a leadership transfer. An error in the response carries only the peer's actual vote or log
+/// id, so the expected value is taken from `request`.
 pub(crate) fn transfer_response_from_wire(
     request: &TransferLeaderRequest<Raft>,
     response: proto::RaftTransferResponse,

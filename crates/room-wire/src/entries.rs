@@ -1,4 +1,4 @@
-//! Converts state entries and their changes for the public API.
+//! Converts the entries of a room's key-value state, and changes to those entries, into public API messages.
 
 use conclave_proto::time::timestamp;
 use conclave_proto::v1;

@@ -1,9 +1,9 @@
 //! Converts between the types of `conclave-room` and their form in log entries and in the public API.
 //!
-//! Only hosts link this crate, so clients and gateways do not depend on the state machine. It must not know sockets,
-//! storage or what a command does.
+//! Only hosts link this crate, so clients and gateways do not depend on the state machine. This crate must not contain
+//! networking, storage or the logic of commands.
 //!
-//! Start with [`log`], the payload of a log entry.
+//! Start with the module [`log`], which encodes the payload of a log entry.
 
 pub mod log;
 

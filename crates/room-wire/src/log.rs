@@ -1,10 +1,10 @@
 //! Encodes and decodes the payload of a log entry: a time stamp and commands, in the format of
 //! `proto/conclave/internal/v1/log.proto`.
 //!
-//! Frequent operations have a hand-written codec, because it runs for every write on the leader and on every follower.
-//! [`encode_batch`] copies each payload once, and [`decode_batch`] copies none. Names that several commands of a
-//! session share are written once per entry. This makes an entry of small queue sends a third smaller. The tests
-//! compare the codec with the generated types of `log.proto`.
+//! Frequent operations have a hand-written codec for speed, because the codec runs for every write on the leader and on
+//! every follower. [`encode_batch`] copies each item, update or message once, and [`decode_batch`] copies none of them.
+//! Names that several commands of a session share are written once per entry. Omitting the repeated names makes an
+//! entry of small queue sends a third smaller. The tests compare the codec with the generated types of `log.proto`.
 //!
 //! [Rare operations](rare) are encoded with the generated types.
 
@@ -53,7 +53,8 @@ type Decoded<T> = Result<T, DecodeBatchError>;
 
 /// Encodes a time stamp and commands as the payload of one log entry.
 pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
-    /// Bytes reserved for the schema, the time and the names in the first command.
+    /// Bytes reserved for the schema number, the time stamp, and the names (such as the queue name) in the first
+    /// command.
     const FIRST_BYTES: usize = 256;
     let expected = commands.iter().map(encode::expected_bytes).sum::<usize>();
     let mut out = Vec::with_capacity(FIRST_BYTES + expected);
@@ -61,8 +62,8 @@ pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
     out.into()
 }
 
-/// Decodes the output of [`encode_batch`]. Payloads of the commands are slices of `entry` and keep the whole entry in
-/// memory.
+/// Decodes the output of [`encode_batch`]. The items, updates and messages in the commands are slices of `entry`. Each
+/// slice keeps the whole entry in memory.
 pub fn decode_batch(entry: Bytes) -> Result<(Stamp, Vec<Command>), DecodeBatchError> {
     decode::batch(&entry)
 }

@@ -1,9 +1,10 @@
 //! Runs the work of timers whose deadlines the shard's clock has reached.
 //!
-//! Time passing changes nothing by itself. The leader watches the earliest timer in the due index, which lists all
-//! timers by deadline, and proposes an `Advance` when that timer is due. Two limits keep each log entry quick to apply:
-//! the number of records changed (not of timers), which the command sets, and the bytes of the items touched. If the
-//! outcome reports more work, the leader proposes another `Advance`.
+//! The state changes only when a command is applied, never just because time passes. An index lists all timers by
+//! deadline. The leader watches the earliest timer, and proposes an `Advance` command when that timer is due. Two
+//! limits keep an `Advance` quick to apply. The command itself limits the number of records changed (not the number of
+//! timers). A constant limits the total size of the queue items read or written. If the outcome reports that expired
+//! timers remain, the leader proposes another `Advance`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,11 +23,12 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, request};
 
-/// Limit on the item bytes that one command reads or writes, because all changes of a log entry go into one write
-/// batch.
+/// Maximum total size of the queue items that one command reads or writes. The limit keeps the write batch small, which
+/// must hold all changes of a log entry.
 pub(crate) const MAX_TOUCHED_BYTES: usize = 4 << 20;
 
-/// Remaining work allowed for one command, in records and bytes. The last item touched may exceed the byte limit.
+/// Number of records and item bytes that one command may still process. The command may exceed the byte limit by the
+/// size of its last item.
 pub(crate) struct Budget {
     records: usize,
     bytes: usize,
@@ -53,11 +55,12 @@ impl Budget {
     }
 }
 
-/// Runs the timers that are due on the shard's clock: expires leases, sessions, request ids and acks, and purges
-/// deleted rooms.
+/// Operation that runs the timers whose deadlines have passed on the shard's clock. The timers expire leases, sessions,
+/// request ids and records of acknowledged items, and remove the data of deleted rooms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advance {
-    /// Maximum number of records to change. At least one due timer is always handled.
+    /// Maximum number of records that the command may change. Even with a limit of 0, the command handles one expired
+    /// timer.
     pub limit: u32,
 }
 
@@ -84,12 +87,14 @@ impl Apply for Advance {
     }
 }
 
-/// Revision assigned to each room: all changes that one `Advance` makes to its queues share one revision.
+/// The revision that one `Advance` command has allocated in each room. All changes that the command makes to a room's
+/// queues share this revision.
 #[derive(Default)]
 struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
-    /// Returns the revision for a change to the room. The revision is only allocated when [`Self::allocate_revision_once`] is called.
+    /// Returns the revision that this `Advance` uses for changes to the room. Does not allocate the revision: after
+    /// making a change, call [`Self::allocate_revision_once`].
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),
@@ -127,8 +132,8 @@ fn handle(
         | Due::Dropped(room, _)
             if state.active_room(room)?.is_none() =>
         {
-            // The room is being deleted, so the timer is dropped without doing its work. The job that purges the room
-            // removes the room's records.
+            // The room is being deleted, so drop the timer without doing its work. The room's `Due::Purge` timer
+            // removes all records of the room.
             budget.spend(1);
             state.unschedule(deadline, &due);
             Ok(())

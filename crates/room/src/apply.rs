@@ -1,12 +1,13 @@
 //! Applies log entries to the state of a shard.
 //!
-//! An entry first advances the clock to the leader's time stamp (never backwards) and sets the feature level. Its
-//! commands then run in order, each as a transaction of one operation over the shard's `State`. A refusal rolls the
-//! transaction back and becomes the command's outcome. Deduplication state (a session's sequence, a request's stored
-//! result) is updated even after a refusal.
+//! Applying an entry first advances the shard's clock to the leader's time stamp, and sets the feature level. The clock
+//! never moves backwards. The entry's commands then run in order, each as a transaction of one operation over the
+//! shard's `State`. If a command is refused, its transaction is rolled back, and the reason for the refusal becomes the
+//! command's outcome. Even a refused command updates the records that detect retries: the session's sequence number, or
+//! the result stored for the request id.
 //!
-//! This module writes nothing to storage. The caller commits the writes of a [`Batch`] atomically with the applied
-//! position, so a crash keeps either all of them or none.
+//! This module writes nothing to storage. The caller commits the writes of a [`Batch`] atomically with the applied log
+//! index, so a crash keeps either all of these writes or none.
 
 use bytes::Bytes;
 use conclave_types::{GroupId, Timestamp};
@@ -29,19 +30,19 @@ pub struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// Begins a batch over the stored state, reusing the cache of the previous batch. Fails if the state was written by
-    /// a newer version.
+    /// Begins a batch over the stored state. `warm` is the previous batch's cache of decoded records. Fails if a newer
+    /// software version wrote the state.
     pub fn new(group: GroupId, reads: &'a dyn TableReads, warm: Warm) -> Result<Self, TableError> {
         Ok(Batch { state: State::new(group, reads, warm)? })
     }
 
-    /// Applies one entry: the leader's stamp and its commands.
+    /// Applies the commands of one log entry, at the time and feature level that the leader recorded in `stamp`.
     pub fn apply(&mut self, stamp: impl Into<Stamp>, commands: Vec<Command>) -> Result<Applied, TableError> {
         self.run(stamp.into(), commands, true)
     }
 
-    /// Like [`Self::apply`], for entries whose outcomes no client is waiting for. The outcome of a command that leases
-    /// items may then omit the delivered items.
+    /// Like [`Self::apply`], for a log entry whose outcomes no client is waiting for. If a command in the entry leases
+    /// queue items, its outcome may omit those items.
     pub fn follow(&mut self, stamp: impl Into<Stamp>, commands: Vec<Command>) -> Result<Applied, TableError> {
         self.run(stamp.into(), commands, false)
     }
@@ -55,7 +56,8 @@ impl<'a> Batch<'a> {
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })
     }
 
-    /// Returns the writes to commit atomically, and the cache that the next batch may reuse after that commit.
+    /// Returns the batch's writes and its cache of decoded records. The caller must commit the writes atomically. After
+    /// that commit, the next batch may reuse the cache.
     pub fn finish(self) -> (Writes, Warm) {
         self.state.finish()
     }
@@ -73,8 +75,8 @@ pub fn apply(
     Ok((applied, batch.finish().0))
 }
 
-/// Returns the time on the shard's clock at which the next timer is due and an `Advance` is needed, or `None` if no
-/// timer is pending. An `Advance` that is applied before that time does nothing.
+/// Returns the deadline of the earliest timer on the shard's clock, or `None` if no timer is pending. The leader must
+/// propose an `Advance` command at that time. An `Advance` that is applied before the deadline does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
     let from = keys.due_from(ShardHeader::load(reads, &keys)?.due_from);
@@ -104,8 +106,9 @@ fn apply_commands(
             }
             sends.end(state)?;
         } else if matches!(command.operation, Operation::SendRun(_)) {
-            // Split the merged command and apply its sends one by one. They cannot be applied together, because the
-            // session has no stored record yet or one of the sends may be refused.
+            // Split the combined queue sends (`SendRun`) into separate commands, and apply them one by one. The faster
+            // way of applying sends together is not possible here: the session has no stored record yet, or a send may
+            // be refused.
             apply_commands(state, command.into_frames(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);

@@ -1,6 +1,7 @@
 //! Caches decoded records, so a record that many commands touch is decoded once and written once.
 //!
-//! Like the overlay, the cache supports savepoints: a rollback restores the previous value of each record.
+//! Like the write buffer in `overlay.rs`, the cache supports savepoints: a rollback restores the previous value of each
+//! record.
 
 use std::collections::BTreeMap;
 use std::ops::RangeBounds;
@@ -13,8 +14,8 @@ pub(crate) struct Cache<K, V> {
     journal: Vec<(K, Option<Slot<V>>)>,
     /// True while a savepoint is open, so that changes can be rolled back.
     is_journaled: bool,
-    /// Keys that were set or found missing since this list was last drained, possibly with duplicates. With this list,
-    /// the end of a batch visits only these keys instead of the whole cache, which is much larger.
+    /// Keys that were set or found missing since this list was last emptied, possibly with duplicates. The cleanup at
+    /// the end of a batch visits only these keys, instead of the whole, much larger cache.
     touched: Vec<K>,
 }
 
@@ -35,7 +36,8 @@ impl<K, V> Default for Cache<K, V> {
 pub(crate) trait Undo {
     fn savepoint(&mut self);
 
-    /// Releases the savepoint. Changes so far, and changes until the next savepoint, cannot be rolled back.
+    /// Releases the savepoint and keeps the changes made since. No change can be rolled back until a new savepoint is
+    /// set.
     fn keep(&mut self);
 
     fn rollback(&mut self);

@@ -1,8 +1,9 @@
 //! Encodes stored values: a version byte, then fields in a fixed order.
 //!
 //! Integers are LEB128 varints, and byte strings have a length prefix. The codec is written by hand, so that a library
-//! upgrade cannot change the stored bytes. Golden tests next to each record check the encoding. A version or tag
-//! unknown to this build stops the replica, because skipping it would let replicas diverge.
+//! upgrade cannot change the stored bytes. Tests next to each record type compare its encoding with fixed bytes. A
+//! replica stops when it reads a version or tag that its build does not know. Skipping the unknown value would let
+//! replicas diverge.
 
 use std::ops::Range;
 use std::str::FromStr;

@@ -19,7 +19,8 @@ pub struct Command {
 }
 
 impl Command {
-    /// Returns the number of outcomes of the command: one for each frame of a `SendRun`, and otherwise one.
+    /// Returns the number of outcomes that applying the command produces. A `SendRun` combines several queue sends and
+    /// has one outcome per send. Every other command has one outcome.
     pub fn outcomes(&self) -> usize {
         match &self.operation {
             Operation::SendRun(SendRun { items, .. }) => items.len(),
@@ -27,15 +28,16 @@ impl Command {
         }
     }
 
-    /// Merges the session's next frame into this command if both send single items without options to the same queue.
-    /// Returns `next` if it cannot be merged.
+    /// Merges `next` into this command if the two are consecutive frames of one session and send to the same queue.
+    /// Each frame must send a single item without options. Returns `next` if it cannot be merged.
     pub fn join(&mut self, next: Command) -> Option<Command> {
         let (Origin::Session(frame), Origin::Session(next_frame)) = (&mut self.origin, &next.origin) else {
             return Some(next);
         };
         let follows = frame.sequence.0.checked_add(self.operation.single_item_send_count() as u64) == Some(next_frame.sequence.0)
-            // The merged command has one `acknowledged` value, taken from its last frame. That value must be below the
-            // first merged sequence number, or a frame would acknowledge its own reply.
+            // `acknowledged` is the sequence number up to which the client has received replies. The merged command
+            // keeps only the last frame's `acknowledged`. That number must be below the first frame's sequence number,
+            // or the merged command would acknowledge one of its own replies.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
             && next_frame.session == frame.session
             && next_frame.room == frame.room
@@ -57,7 +59,7 @@ impl Command {
         None
     }
 
-    /// Splits a merged command into the original commands, one for each outcome.
+    /// Splits a command that combines several queue sends (`SendRun`) into one command per send.
     pub fn into_frames(self) -> Vec<Command> {
         let Command { origin, operation: Operation::SendRun(SendRun { room, queue, create, sender, items }) } = self
         else {
@@ -82,12 +84,12 @@ impl Command {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     pub time: Timestamp,
-    /// Feature level at which every replica applies the entry, also on replay. All hosts supported this level when the
-    /// entry was proposed.
+    /// Feature level (the set of enabled features) under which every replica applies the entry, even when it reapplies
+    /// the entry after a restart. All hosts supported this level when the entry was proposed.
     pub level: FeatureLevel,
 }
 
-/// Creates a stamp at the first feature level.
+/// Creates a `Stamp` with the given time and the lowest feature level.
 impl From<Timestamp> for Stamp {
     fn from(time: Timestamp) -> Self {
         Stamp { time, level: FeatureLevel::FIRST }
@@ -97,15 +99,16 @@ impl From<Timestamp> for Stamp {
 /// Source of a command, which determines how a retry of the command is detected.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
-    /// Proposed by the host itself, for example to run timers or to hand items to consumers. The host never retries
-    /// such a command blindly.
+    /// Proposed by the host itself, for example to run timers or to hand items to consumers. These commands are not
+    /// deduplicated, so the host never simply resends one.
     Host,
-    /// A unary call without a request id, which cannot be retried safely.
+    /// A unary call without a request id. A retry of the call cannot be detected and may take effect twice.
     Call { participant: ParticipantName },
     /// A unary call with a request id. The first outcome is stored for retries for 10 minutes, keyed by (project,
     /// participant, id).
     Request { project: ProjectId, participant: ParticipantName, request_id: Bytes },
-    /// A durable frame of a session, applied once and in order. The outcome is stored until the client acknowledges it.
+    /// A frame from a session's stream, applied exactly once and in sequence order. The outcome is stored until the
+    /// client acknowledges the reply.
     Session(SessionFrame),
 }
 
@@ -116,12 +119,13 @@ pub struct SessionFrame {
     pub attachment: AttachmentNumber,
     pub owner: ParticipantName,
     pub sequence: Sequence,
-    /// The client has received every durable reply up to this sequence number.
+    /// Sequence number up to which the client has received the replies to its durable frames.
     pub acknowledged: Sequence,
 }
 
 impl Operation {
-    /// Returns the number of sends in this operation if each has one item without options, and otherwise 0.
+    /// Returns the number of queue sends in this operation. Returns 0 unless every send has exactly one item and no
+    /// options.
     fn single_item_send_count(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
@@ -132,8 +136,8 @@ impl Operation {
         }
     }
 
-    /// True if this operation and `next` send single items without options, with the same room, queue, `create` flag
-    /// and sender.
+    /// True if this operation and `next` are queue sends that can be merged. Each send must have a single item and no
+    /// options. The room, queue, `create` flag and sender must be equal.
     fn can_merge_send(&self, next: &Operation) -> bool {
         let (
             Operation::SendItems(SendItems { room, queue, create, sender, .. })
@@ -149,27 +153,28 @@ impl Operation {
     }
 }
 
-/// Identifies the receive call that took a lease, so that a retry of the call gets the same deliveries.
+/// Identifies the receive call that leased some queue items, so that a retry of the call gets the same deliveries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Receiver {
     /// A unary call without a request id, which cannot be retried.
     Unnamed,
-    /// A receive frame of a session.
+    /// A receive request sent as a frame on a session's stream.
     Session { session: SessionId, sequence: Sequence },
     /// A unary call with a request id.
     Request { participant: ParticipantName, request_id: Bytes },
-    /// A participant that receives under a consumer name, on any of its streams.
+    /// A receive under a consumer name. The consumer is the same on every stream that the participant opens under that
+    /// name.
     Consumer { participant: ParticipantName },
 }
 
 impl Receiver {
-    /// True if a lease taken by this receive call belongs to the given participant and consumer. The delivery is then
-    /// sent again on the next stream that this consumer opens.
+    /// True if a lease taken by this receive call belongs to the participant `by` and to the named `consumer`. The host
+    /// sends the leased item again on the next stream that this consumer opens.
     pub(crate) fn belongs_to(&self, by: &ParticipantName, consumer: &str) -> bool {
         match self {
             Receiver::Consumer { participant } => participant == by,
-            // A receive without a consumer name is stored under the participant's name. Such leases belong to no named
-            // consumer, so they are excluded.
+            // When a receive call gives no consumer name, its lease stores the participant's name as the consumer name.
+            // That lease does not belong to a named consumer, so return false for it.
             Receiver::Request { participant, .. } => participant == by && consumer != by.as_str(),
             Receiver::Unnamed | Receiver::Session { .. } => false,
         }
@@ -203,8 +208,8 @@ pub enum NotBefore {
 /// Lifecycle event of a consumer's delivery stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamEvent {
-    /// A client started a stream under the consumer's name. Deliveries held by a disconnected earlier client now count
-    /// as failed.
+    /// A client started a stream under the consumer's name. If an earlier client with that name has disconnected, its
+    /// unacknowledged deliveries now count as failed.
     Started,
     /// The same client resumed its stream on another connection.
     Resumed,

@@ -1,16 +1,18 @@
-//! Stores documents. A document gets a number at creation, is looked up by path, and is changed by updates that the
-//! leader validated before proposing them.
+//! Stores documents. A document gets a number at creation and is looked up by its path. Yjs updates change the
+//! document. The leader validates each update before proposing it.
 //!
 //! ```text
 //! create, or a push with create → open ⇄ push, rename → delete → (clocks removed in steps) → gone
 //! ```
 //!
-//! The state machine never parses an update. Only the Yjs clocks proposed with an update decide whether it may be
-//! appended: they must begin where the document's clocks end. Invariant: for each Yjs client, a document contains all
-//! clocks from 0 up to the stored clock without gaps, and everything those depend on.
+//! The state machine never parses an update. Instead, the leader proposes each update together with the update's Yjs
+//! clocks. The state machine appends the update only if these clocks begin where the document's clocks end. Invariant:
+//! for each Yjs client, a document contains all clocks from 0 up to the stored clock without gaps. The document also
+//! contains all content that those clocks depend on.
 //!
-//! The state that replicas must agree on is small: a header, a path and one clock per client. The updates are stored
-//! under replica-local keys ([`crate::local`]), which each replica compacts on its own schedule.
+//! Replicas must agree only on a document's metadata record, its path and one clock per Yjs client. The updates
+//! themselves are stored under keys whose contents may differ between replicas ([`crate::local`]). Each replica merges
+//! its stored updates on its own schedule.
 
 pub(crate) mod changes;
 pub(crate) mod create;
@@ -38,7 +40,7 @@ pub(crate) struct DocumentHeader {
     pub create_revision: Revision,
     /// The revision of the last update or renaming.
     pub revision: Revision,
-    /// Number of updates pushed so far. `bytes` is their total size.
+    /// Number of updates pushed to the document so far. The field `bytes` is the total size of these updates.
     pub updates: u64,
     pub bytes: u64,
 }
@@ -69,7 +71,7 @@ impl Record for DocumentHeader {
     }
 }
 
-/// Stored as the value of the key that maps a document's path to its number.
+/// A document's number is stored as the value of the key that holds the document's path.
 impl Record for DocumentNumber {
     const NAME: &'static str = "document directory";
 
@@ -82,7 +84,7 @@ impl Record for DocumentNumber {
     }
 }
 
-/// The Yjs clock up to which a document contains one client's updates.
+/// The Yjs clock up to which a document contains the updates of one Yjs client id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DocumentClock(pub u64);
 

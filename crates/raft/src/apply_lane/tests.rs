@@ -21,8 +21,9 @@ use crate::{Committed, LOCAL_CLASS, RaftOptions, Reply, StateMachine, StateMachi
 
 const GROUP: GroupId = GroupId(5);
 
-/// A state machine that counts entries by a read-modify-write of a key that local writes also change. No real state
-/// machine should do this. If apply and a local write ever overlap, an increment is lost.
+/// A state machine that counts entries in one key, by reading the key and writing it back. Local (unreplicated) writes
+/// increment the same key, which no real state machine should allow. If apply and a local write ever overlap, an
+/// increment is lost.
 struct Tally(Arc<dyn Engine>);
 
 impl StateMachine for Tally {

@@ -55,7 +55,7 @@ pub enum TransferError {
     /// No other reachable voter caught up with the log in time.
     #[error("no other voter has the whole log")]
     NoTarget,
-    /// The transfer timed out. This replica rejects writes until the next election.
+    /// The leadership transfer timed out. This replica rejects writes until the next election.
     #[error("leadership did not move in time")]
     TimedOut,
     #[error("the replica has stopped")]
@@ -66,7 +66,7 @@ pub enum TransferError {
 pub enum MembershipError {
     #[error("not the leader")]
     NotLeader { leader: Option<(ReplicaId, PeerAddress)>, term: u64 },
-    /// Another change is under way, or the members changed since they were read.
+    /// Another membership change is in progress, or the membership changed after this call read it.
     #[error("the members are being changed: {0}")]
     Conflict(String),
     #[error("the members are not acceptable: {0}")]

@@ -1,8 +1,13 @@
-//! The background task of one replica. It publishes leadership changes, triggers a leader's heartbeats, purges the log,
-//! verifies the log once after startup, and stops the replica if the store is damaged.
+//! The background task of one replica. The task:
+//! - publishes leadership changes,
+//! - triggers a leader's heartbeats,
+//! - purges the log,
+//! - verifies the log once after startup,
+//! - stops the replica if the store is damaged.
 //!
-//! This task treats a leader as deposed once its quorum has been silent long enough for followers to start an election.
-//! Pending requests then fail promptly. openraft itself considers the replica the leader until it hears of a new one.
+//! openraft considers a replica the leader until the replica hears of a new leader. This task gives up leadership
+//! earlier: once a quorum has not answered for long enough that followers could start an election. Pending requests on
+//! an isolated leader therefore fail promptly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,7 +35,8 @@ use crate::types::Raft;
 const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of batches into which a node splits its groups' heartbeats in each interval. Heartbeats to the same peer in
-/// one batch share a gRPC message, so fewer batches cost less. With four, no batch is large enough to delay a write.
+/// one batch share a gRPC message, so fewer batches mean fewer messages. Four batches are still small enough that
+/// sending one does not delay a write.
 const HEARTBEAT_BATCHES: u32 = 4;
 
 pub(crate) struct Keeper {
@@ -52,7 +58,7 @@ pub(crate) struct BackgroundTaskState {
     /// This replica's current leader term, and the time when it was first observed.
     led_since: Option<(LeaderTerm, Instant)>,
     compactions: u64,
-    /// True if a log compaction was triggered and the log must be purged when it completes.
+    /// True if a log compaction was triggered and the purge that follows the compaction has not run yet.
     purge_due: bool,
 }
 
@@ -64,8 +70,8 @@ impl Keeper {
         let every = self.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
         let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_BATCHES, every);
-        // Skip missed ticks instead of shifting the schedule, so that this group's heartbeats stay aligned with the
-        // groups that it shares messages with.
+        // Several groups send their heartbeats at the same moment, in one gRPC message. Skip a missed tick instead of
+        // shifting the schedule, so that this group stays aligned with those groups.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut look = interval(DAMAGE_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -89,11 +95,12 @@ impl Keeper {
                     self.purge().await;
                 }
                 () = self.scrub.due(), if !self.scrub.is_done() => self.scrub().await,
-                // Periodic wakeup for the damage check: nothing else wakes this task on an idle follower.
+                // Wake up periodically to check whether the store is damaged. On an idle follower, no other event wakes
+                // this task.
                 _ = look.tick() => {}
                 // openraft may skip this heartbeat: for a follower that just got an append, or when the leader has lost
-                // its quorum. The error is ignored: it means that openraft's core task has ended, which ends this loop
-                // too.
+                // its quorum. An error only means that openraft's core task has ended. This loop ends when the core
+                // task ends, so the error is ignored.
                 _ = heartbeat.tick(), if self.state.led_since.is_some() => {
                     let _ = self.raft.trigger().heartbeat().await;
                 }
@@ -110,7 +117,8 @@ impl Keeper {
         }
     }
 
-    /// Enables openraft's tick timer only if an election may be due. Returns the time at which to decide again.
+    /// Enables openraft's tick timer only if an election may be due. Returns the time at which this method must be
+    /// called again, if the timer is off only until then.
     fn update_tick_timer(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
         let clock = TickState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
         self.raft.runtime_config().tick(clock == TickState::Enabled);
@@ -120,7 +128,8 @@ impl Keeper {
         }
     }
 
-    /// Shuts the replica down. On a damaged store it must neither vote nor lead, even if its own data looks intact.
+    /// Shuts the replica down because the store is damaged. A replica on a damaged store must neither vote nor lead,
+    /// even if its own data looks intact.
     async fn abandon(&self) {
         tracing::error!(group = self.log.group.0, replica = self.replica.0, "stopped: the store is damaged");
         // The error is ignored: it only means that openraft's core task has already ended.
@@ -195,18 +204,18 @@ impl Keeper {
         silent < self.max_quorum_silence()
     }
 
-    /// Returns how long the quorum may be silent before this replica stops acting as leader: one lease plus one
-    /// heartbeat interval.
+    /// Returns how long a leader may go without answers from a quorum before it stops acting as leader. The limit is
+    /// one leader lease plus one heartbeat interval.
     ///
-    /// The limit is checked once per heartbeat, so this replica notices within one lease plus two heartbeats. Followers
-    /// start an election only after one lease plus an election timeout, and that timeout is at least two heartbeats. So
-    /// this replica stops acting as leader before a new leader can exist.
+    /// The leader checks the limit once per heartbeat interval, so it stops within one lease plus two heartbeat
+    /// intervals. Followers start an election only after one lease plus an election timeout. An election timeout is at
+    /// least two heartbeat intervals. So the old leader stops acting as leader before a new leader can exist.
     fn max_quorum_silence(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
-    /// Triggers a log compaction if one is due. Compaction only records the applied index, which allows the entries
-    /// before it to be purged.
+    /// Triggers a log compaction if the log has grown enough. A log compaction only records the applied index.
+    /// Afterwards, the entries up to that index may be purged.
     async fn compact_if_due(&mut self) {
         let due = self.applied.borrow().compactions_due;
         if due == self.state.compactions {
@@ -221,11 +230,11 @@ impl Keeper {
         self.state.purge_due = self.raft.trigger().snapshot().await.is_ok();
     }
 
-    /// On a leader, updates the fully replicated index, below which every replica has the log. Followers receive it
-    /// with the next append.
+    /// On a leader, updates the fully replicated index: every replica has all log entries before this index. Followers
+    /// receive the index with the next append.
     ///
-    /// The index is capped at the commit index, because an uncommitted entry may still be replaced by one that the
-    /// replicas do not have.
+    /// The index never exceeds the commit index. A later leader may still replace an uncommitted entry, and the
+    /// replicas would not have the replacement.
     fn update_fully_replicated_index(&self) {
         if self.state.led_since.is_none() {
             return;
@@ -236,11 +245,11 @@ impl Keeper {
         self.log.update_fully_replicated_index(held.unwrap_or(0).min(index_after(metrics.local_committed)));
     }
 
-    /// Purges the log, but keeps entries that some replica still lacks. The kept entries are limited both in number and
-    /// in bytes.
+    /// Purges the log, but keeps entries that some replica still lacks. The options `keep_log_entries` and
+    /// `keep_log_bytes` limit how much is kept.
     ///
-    /// Both limits are applied here, not in openraft. openraft's purge index must never decrease, and it would move
-    /// back and forth if openraft set it by one limit and this code by the other.
+    /// This function applies both limits, and openraft applies neither. If openraft applied one limit and this function
+    /// the other, the two would set different purge indexes in turn. But openraft's purge index must never decrease.
     async fn purge(&mut self) {
         self.state.purge_due = false;
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);

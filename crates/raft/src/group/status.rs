@@ -6,7 +6,8 @@ use conclave_types::{GroupId, ReplicaId};
 
 use crate::PeerAddress;
 
-/// Identifies one leadership by term and leader. In openraft, one term can have several leaders in succession.
+/// Identifies one leader's time in office, by Raft term and leader id. The term alone is not enough, because in
+/// openraft one term can have several leaders in succession.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LeaderTerm {
     pub term: u64,
@@ -20,8 +21,8 @@ pub enum Leadership {
         term: u64,
         leader: Option<(ReplicaId, PeerAddress)>,
     },
-    /// This replica leads and has applied an entry of its own term. That entry follows all entries committed in earlier
-    /// terms, so the state holds every acknowledged write.
+    /// This replica leads and has applied an entry of its own term. Entries are applied in order, so the replica has
+    /// also applied all entries committed in earlier terms. Its state therefore holds every acknowledged write.
     Leader {
         term: LeaderTerm,
     },
@@ -36,7 +37,8 @@ pub struct GroupStatus {
     pub replica: ReplicaId,
     pub leadership: Leadership,
     pub term: u64,
-    /// Indexes of the log: last entry, last known committed, last applied, last purged.
+    /// Index of the last log entry. The next three fields are the indexes of the last entries known to be committed,
+    /// applied and purged.
     pub last: Option<u64>,
     pub committed: Option<u64>,
     pub applied: Option<u64>,

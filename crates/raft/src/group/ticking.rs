@@ -1,10 +1,11 @@
 //! Decides when a replica needs openraft's tick timer.
 //!
-//! openraft wakes every replica 25 times a second to check whether a heartbeat or an election is due. With 64 groups
-//! that cost a third of a core on three idle hosts (bench/README.md). Most of these wakeups are unnecessary. A leader's
-//! heartbeats are triggered by the replica's own background task. A follower that has just heard from its leader cannot
-//! start an election until the leader's lease and an election timeout have passed. So the timer runs only while the
-//! leader is silent.
+//! The tick timer wakes every replica 25 times a second to check whether a heartbeat or an election is due. With 64
+//! groups, these wakeups cost a third of a core on three idle hosts (bench/README.md). Most of the wakeups are
+//! unnecessary. A leader does not need the timer, because the leader's background task triggers the heartbeats. A
+//! follower does not need the timer just after hearing from its leader. The follower cannot start an election until the
+//! leader's lease and an election timeout have passed. So a replica runs the timer only while it hears nothing from a
+//! leader.
 
 use std::time::Duration;
 
@@ -26,20 +27,21 @@ impl LastLeaderContact {
     }
 }
 
-/// The required state of openraft's tick timer.
+/// Says whether openraft's tick timer, which checks for election timeouts, has to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TickState {
     /// The timer runs, because an election may be due.
     Enabled,
     /// The timer is off: this replica leads, and its background task triggers the heartbeats.
     Paused,
-    /// The timer is off until this time, because the leader was heard recently.
+    /// The timer is off until the given time, because this replica recently heard from its leader.
     PausedUntil(Instant),
 }
 
 impl TickState {
-    /// `quiet` is how long a follower keeps the timer off after its leader's last call. It must be shorter than the
-    /// time after which the follower starts an election.
+    /// Decides whether a replica in the role `state` needs the tick timer. `quiet` is how long a follower keeps the
+    /// timer off after its leader's last call. `quiet` must be shorter than the time after which the follower starts an
+    /// election.
     pub(crate) fn of(state: ServerState, heard: &LastLeaderContact, quiet: Duration, now: Instant) -> TickState {
         match state {
             ServerState::Leader => TickState::Paused,

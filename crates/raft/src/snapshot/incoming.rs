@@ -41,15 +41,15 @@ pub(crate) struct SnapshotTrailer {
 
 /// Result of receiving one snapshot part.
 pub(crate) enum PartOutcome {
-    /// The part was staged, and the next one is expected.
+    /// The snapshot part was written to the staging area, and the next part is expected.
     Continue,
     /// The snapshot is complete and verified.
     Complete(SnapshotMeta, SnapshotState),
-    /// The transfer failed. The sender may start a new one.
+    /// The snapshot transfer failed. The sender may start a new transfer.
     Restart(&'static str),
     /// This node is already receiving another snapshot.
     Busy,
-    /// The store failed to stage the part.
+    /// The store failed to write the snapshot part to the staging area.
     Failed(EngineError),
 }
 
@@ -100,7 +100,7 @@ impl From<Refusal> for PartOutcome {
 }
 
 impl Incoming {
-    /// Verifies and stages one snapshot part. Blocks in the engine.
+    /// Verifies one snapshot part and writes it to the staging area. Blocks the thread while the engine writes.
     pub(crate) fn take(
         &mut self,
         engine: &Arc<dyn Engine>,
@@ -143,7 +143,7 @@ impl Incoming {
     }
 
     /// True if this node is already receiving a snapshot for a different replica. An active transfer to the same
-    /// replica does not count, because the new transfer supersedes it.
+    /// replica does not count, because the new transfer replaces the active one.
     fn is_busy_with_other_replica(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         self.present.as_ref().is_some_and(|present| {
             let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);
@@ -256,7 +256,7 @@ mod tests {
         assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 2);
     }
 
-    /// A new transfer to the same replica starts from scratch, whatever happened to the previous one.
+    /// A new snapshot transfer to the same replica starts from scratch, even if the previous transfer is unfinished.
     #[tokio::test]
     async fn new_snapshot_transfer_replaces_an_abandoned_one() {
         let (engine, mut incoming) = (engine(), Incoming::default());

@@ -1,4 +1,4 @@
-//! Splits a pinned state into snapshot parts for sending.
+//! Splits a point-in-time view of a group's state into snapshot parts for sending.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ pub(crate) struct Part {
     pub(crate) end: Option<(u64, u64)>,
 }
 
-/// Reads a pinned state part by part. It holds no iterator between parts, so long pauses are harmless.
+/// Reads a point-in-time view of a group's state, one snapshot part at a time. The reader holds no engine iterator
+/// between parts, so long pauses between parts are harmless.
 pub(crate) struct Parts {
     view: Arc<dyn EngineView>,
     rest: Option<KeyRange>,

@@ -61,7 +61,8 @@ fn stored(engine: &MemoryEngine) -> Vec<u64> {
     entries.map(|pair| u64::from_be_bytes(pair.expect("memory").0[3..].try_into().expect("eight bytes"))).collect()
 }
 
-/// Returns a three-host cluster whose log was purged, with the id and engine of a killed follower.
+/// Starts three hosts, lets them purge their logs, and kills a follower. Returns the cluster and the follower's id and
+/// engine.
 async fn cluster_with_killed_follower() -> (Cluster, u64, Arc<MemoryEngine>) {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let mut last = 0;
@@ -138,7 +139,7 @@ async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
                 assert_replica_refuses_requests(&cluster, follower).await;
                 cluster.kill(follower).await;
             }
-            // The damaged entry may already be read while the replica opens.
+            // Opening the replica may already read the damaged entry, and fail.
             Err(refused) => assert!(matches!(refused, OpenError::Start(_) | OpenError::Engine(_)), "{refused:?}"),
         }
         assert!(engine.damage().reported().is_some());
@@ -183,8 +184,8 @@ async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
     let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
     assert_eq!(propose(&cluster.group(leader), UNACCEPTABLE).await, Err(ProposeError::Unknown));
-    // The next leader commits the bad entry too, and stops when applying it. With two replicas stopped, the third may
-    // never learn of the commit, so expect only a majority to stop.
+    // The first leader stops when it applies the bad entry. The next leader commits the same entry and also stops. The
+    // third replica may never learn that the entry is committed, so expect only two replicas to stop.
     let stopped = || {
         let is_stopped = |replica: &u64| *cluster.group(*replica).leadership().borrow() == Leadership::Stopped;
         cluster.running().into_iter().filter(is_stopped).collect::<Vec<_>>()
@@ -200,7 +201,8 @@ async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
     let goes_on = || cluster.running().into_iter().any(|replica| leads(&cluster, replica, other));
     cluster.until("the other group has a leader", goes_on).await;
 
-    // After a restart the entry is still there, and the store is still not reported as damaged.
+    // Restart the old leader, whose log still holds the entry that cannot be applied. The restart must not report the
+    // store as damaged.
     let engine = cluster.kill(leader).await;
     let opened = cluster.try_open(leader, engine.clone()).await;
     assert!(matches!(opened, Ok(()) | Err(OpenError::Start(_))), "{opened:?}");

@@ -93,7 +93,8 @@ async fn quickly_restarted_leader_serves_no_stale_reads() {
     }
 }
 
-/// Starts a single-replica group on `engine`. Also returns the syncer task, which yields its final step.
+/// Starts a single-replica group on `engine`. Also returns the task that syncs the log. When that task ends, it returns
+/// the result of its last step and the syncer.
 async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>) {
     struct NoPeers;
     impl conclave_raft::PeerTransport for NoPeers {

@@ -22,7 +22,7 @@ pub const GROUP: GroupId = GroupId(3);
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Keeps each payload under its index, and replies with the index.
+/// Test state machine that stores each payload under its log index, and replies with the index.
 pub struct Ledger {
     group: GroupId,
 }
@@ -182,7 +182,7 @@ impl Cluster {
         Cluster::start_groups(size, vec![GROUP], options).await
     }
 
-    /// `size` hosts, each with a replica of every group.
+    /// Starts `size` hosts, each with a replica of every group in `groups`.
     pub async fn start_groups(size: u64, groups: Vec<GroupId>, options: RaftOptions) -> Cluster {
         let (disks_sync, _) = watch::channel(true);
         let mut cluster = Cluster { network: Arc::default(), options, hosts: BTreeMap::new(), groups, disks_sync };
@@ -201,7 +201,7 @@ impl Cluster {
         self.try_open(replica, engine).await.expect("a sound engine");
     }
 
-    /// Starts a host, whose replicas may refuse to open.
+    /// Starts a host from the data in `engine`. Returns an error if one of the host's replicas fails to open.
     pub async fn try_open(&mut self, replica: u64, engine: Arc<MemoryEngine>) -> Result<(), OpenError> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
@@ -258,7 +258,7 @@ impl Cluster {
         self.hosts.keys().copied().collect()
     }
 
-    /// Waits until one of these hosts leads and is ready.
+    /// Waits until one of the hosts in `replicas` is the leader and has applied an entry of its own term.
     pub async fn leader_of(&self, replicas: &[u64]) -> (u64, LeaderTerm) {
         let begun = Instant::now();
         loop {

@@ -130,8 +130,8 @@ async fn followers_of_several_groups_catch_up_together() {
     for (number, group) in groups.iter().enumerate() {
         cluster.until("a leader", || leader_of(&cluster, *group).is_some()).await;
         let leader = cluster.group_of(leader_of(&cluster, *group).expect("just seen"), *group);
-        // Give the groups very different snapshot sizes. The restarted node receives only one snapshot at a time, so
-        // the transfers compete.
+        // Give the groups very different snapshot sizes. When host 3 restarts, it accepts only one snapshot at a time,
+        // so the groups' transfers must wait for each other.
         let payload = "x".repeat(1 << (2 * number + 6));
         for _ in 0..60 {
             propose(&leader, &payload).await.expect("the leader stays");
@@ -205,7 +205,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
             if call.kind != SNAPSHOT_PART {
                 return Some(call);
             }
-            // Only the first transfer is damaged, in its fourth part.
+            // Corrupt only the fourth part of the first snapshot transfer.
             let damages = seen.fetch_add(1, Ordering::SeqCst) == 3;
             Some(if damages { damaged(call, fixes_checksum) } else { call })
         })));
@@ -218,8 +218,8 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
     }
 }
 
-/// A follower whose store is overloaded waits before appending entries, because it cannot reject an entry once it is
-/// appended. It still answers heartbeats at once.
+/// A follower whose store is overloaded waits before appending entries, because it cannot reject an entry once the
+/// entry is appended. The follower still answers heartbeats at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_under_write_pressure_delays_entries_without_an_election() {
     // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.
@@ -234,7 +234,7 @@ async fn follower_under_write_pressure_delays_entries_without_an_election() {
     let slow = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.hosts[&slow].engine.set_pressure(100);
     let load = Load::start(cluster.group(leader), 1_000);
-    // Wait for several election timeouts.
+    // Wait long enough that a follower could have started an election.
     tokio::time::sleep(4 * cluster.options.election_timeout_max).await;
     assert_eq!(cluster.leader().await, (leader, term));
     assert_eq!(cluster.group(slow).status().last, Some(first));

@@ -28,8 +28,8 @@ async fn leadership_transfer_is_faster_than_an_election() {
     let target = cluster.group(before).transfer_leader().await.expect("followers have the whole log");
     let took = begun.elapsed();
     assert_ne!(target, ReplicaId(before));
-    // An election would take at least 1.5 s (leader lease plus election timeout), so a faster change shows that none
-    // was held.
+    // An election would take at least 1.5 s (leader lease plus election timeout). A faster change of leader shows that
+    // the transfer did not wait for an election timeout.
     assert!(took < Duration::from_millis(500), "took {took:?}");
     let (after, _) = cluster.leader_of(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");

@@ -84,7 +84,7 @@ async fn proposals_are_applied_in_the_order_they_were_begun() {
     for payload in &payloads {
         under_way.push(group.begin(payload.clone(), Some(term)).await.expect("it leads"));
     }
-    // Awaiting the outcomes in reverse order does not change the order of apply.
+    // Await the outcomes in reverse order. The proposals must still be applied in the order of the `begin` calls.
     for proposed in under_way.into_iter().rev() {
         proposed.outcome().await.expect("it goes on leading");
     }
@@ -92,9 +92,9 @@ async fn proposals_are_applied_in_the_order_they_were_begun() {
     assert_eq!(applied, payloads);
 }
 
-/// A leader with an expired lease rejects one proposal, but accepts the next in the same term once a follower has
-/// answered. A caller could then see a later proposal applied without an earlier one. So `begin` must report the
-/// rejection before the caller begins another proposal.
+/// A leader whose lease has expired rejects proposals. Once a follower answers, the leader accepts proposals again, in
+/// the same term. If the caller learned of a rejection too late, its next proposal could be applied without the
+/// rejected one. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
 async fn begin_succeeds_only_for_proposals_that_are_in_the_log() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;

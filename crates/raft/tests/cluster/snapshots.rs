@@ -45,15 +45,17 @@ async fn log_is_purged_at_the_byte_limit() {
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
     let (leader, _) = cluster.leader().await;
-    // Kill a follower so that it lacks all entries. The log retains entries only for replicas that lack them.
+    // Kill a follower before writing, so that the other replicas keep entries for it. If every replica had the entries,
+    // a purge would keep none of them.
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.kill(away).await;
     let mut last = 0;
     for _ in 0..40 {
         last = propose(&cluster.group(leader), &large).await.expect("the leader stays");
     }
-    // The 40 entries total 10 MiB. A purge keeps 2 MiB (8 entries), plus up to 1 MiB of rounding. Less than 4 MiB is
-    // added before the next purge. So 8 to 28 entries remain.
+    // The 40 entries total 10 MiB, at 4 entries per MiB. A purge keeps 2 MiB (8 entries), plus up to 1 MiB (4 entries)
+    // because log sizes are rounded. The log grows by less than 4 MiB (16 entries) before the next purge. So 8 to 28
+    // entries remain.
     for replica in cluster.running() {
         let purged = || cluster.group(replica).status().purged.map_or(0, |purged| last.saturating_sub(purged));
         cluster.until("a purge", || (8..=28).contains(&purged())).await;
@@ -89,8 +91,8 @@ async fn only_fully_replicated_entries_are_purged() {
     assert_eq!(cluster.network.calls(SNAPSHOT_PART), 0, "the log is enough");
 }
 
-/// The replica restarts so often that the entries appended between two restarts never reach the log size limit on their
-/// own.
+/// The test restarts the replica often, and appends less than the log size limit between two restarts. The log exceeds
+/// the limit only if the replica also counts the entries from before a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_at_the_byte_limit_across_restarts() {
     let options = RaftOptions {
@@ -110,8 +112,8 @@ async fn log_is_purged_at_the_byte_limit_across_restarts() {
         let engine = cluster.kill(1).await;
         cluster.open(1, engine).await;
     }
-    // The 36 entries total 9 MiB, which is over the limit. The replica learns this size only by reading its whole log
-    // at startup, and must then purge.
+    // The 36 entries total 9 MiB, which is over the log size limit. The replica measures its whole log after the last
+    // restart, and must purge as a result.
     cluster.until("a purge", || cluster.group(1).status().purged.is_some_and(|purged| purged > 20)).await;
 }
 
@@ -130,7 +132,8 @@ async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
     assert_eq!(cluster.ledger(away), cluster.ledger(leader));
     assert!(cluster.network.calls(SNAPSHOT_PART) > 0, "the log alone could not do it");
 
-    // The installed snapshot is durable: after a power cut, later entries apply on top of it.
+    // Cut the follower's power to check that the installed snapshot is durable. After the restart, the follower must
+    // apply later entries on top of the snapshot.
     let engine = cluster.cut_power(away).await;
     cluster.open(away, engine).await;
     let last = cluster.propose("after the cut").await;

@@ -40,8 +40,8 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
         match field? {
             (1, value) => schema = u32_of(value)?,
             (2, value) => time = Timestamp(value.uint()?),
-            // The encoder writes the schema number before the commands, so it is known by now. Decode commands only if
-            // this version supports that schema.
+            // Field 3 is a command. The encoder writes the schema number before the commands, so `schema` is already
+            // set. Decode the command only if this software version supports the schema.
             (3, value) if feature_level_of_schema(schema).is_some() => decoder.take(value.bytes()?)?,
             (3, _) => break,
             (number, _) => return Err(unknown("Batch", number)),
@@ -55,13 +55,13 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
 /// Initial capacity of the list of decoded commands.
 const EXPECTED_COMMANDS: usize = 16;
 
-/// Decoder for the commands of one batch. Commands mostly repeat a few names, so the decoder caches the last name of
-/// each kind instead of parsing the name again.
+/// Decoder for the commands of one log entry. Most commands repeat the same few names, such as a queue name. The
+/// decoder caches the last name of each kind, to avoid parsing a repeated name again.
 struct Decoder<'a> {
     entry: &'a Bytes,
     /// Commands decoded so far.
     commands: Vec<Command>,
-    /// Indices of the earlier commands whose fields a later command may reuse.
+    /// Positions in `commands` of the earlier commands whose fields a later command may reuse.
     before: PreviousCommands,
     participant: Option<ParticipantName>,
     project: Option<ProjectId>,
@@ -206,8 +206,8 @@ impl Decoder<'_> {
         }))
     }
 
-    /// Decodes consecutive single-item sends of one session that were merged into one command. They are encoded with
-    /// the same protobuf message as `SendItems`.
+    /// Decodes a `SendRun`: several queue sends of one session, combined into one command. A `SendRun` uses the same
+    /// protobuf message as `SendItems`, with one item per send.
     fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {

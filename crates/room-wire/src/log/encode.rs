@@ -225,8 +225,9 @@ fn retention(out: &mut Vec<u8>, retention: &MessageRetention) {
     });
 }
 
-/// Writes an update's clocks as three consecutive fields, starting at number `field`: added clocks, required clocks and
-/// the delete flag. In `PushUpdateOperation` these are fields 6 to 8.
+/// Writes the Yjs clocks of an update as three consecutive protobuf fields, starting at number `field`. The fields are
+/// the clocks that the update adds, the clocks that it depends on, and a flag for whether it deletes content. In
+/// `PushUpdateOperation` these are fields 6 to 8.
 fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     if !clocks.added.is_empty() {
         nested(out, field, estimate_added_clocks_size(clocks), |out| {
@@ -301,8 +302,9 @@ fn element(out: &mut Vec<u8>, field: u32, value: &[u8]) {
     out.extend_from_slice(value);
 }
 
-/// Writes a nested message: reserves space for the length prefix based on `expected`, writes the content, then fills in
-/// the length. If the estimate was wrong, the content is shifted by a byte or two.
+/// Writes a nested protobuf message whose size is estimated as `expected`. Reserves space for the length prefix, writes
+/// the content, and fills in the length. If the real length needs a prefix of a different size, moves the content by a
+/// byte or two.
 fn nested(out: &mut Vec<u8>, field: u32, expected: usize, content: impl FnOnce(&mut Vec<u8>)) {
     encode_varint(u64::from(field << 3 | LENGTH_DELIMITED), out);
     let kept = encoded_len_varint(expected as u64);

@@ -1,4 +1,4 @@
-//! Encodes and decodes rare operations with the generated message types of `log.proto`.
+//! Encodes and decodes rarely used operations with the generated message types of `log.proto`.
 //!
 //! Generated code silently skips unknown fields. A replica that skipped a field would apply a different command than
 //! its peers and diverge. To detect unknown fields, the decoder checks that the known fields account for all bytes of
@@ -29,8 +29,8 @@ trait Rare: Sized {
 
 macro_rules! rare_operations {
     ($($field:literal => $name:ident,)*) => {
-        /// Expands to a pattern that matches all rare operations. Using it instead of `_` keeps a `match` exhaustive,
-        /// so the compiler reports any operation without a codec.
+        /// Expands to a pattern that matches all operations encoded in this module. Use the pattern instead of `_` in a
+        /// `match`, so that the compiler reports any operation that has no codec.
         macro_rules! any_operation {
             () => { $(Operation::$name(_))|* };
         }
@@ -52,7 +52,7 @@ macro_rules! rare_operations {
     };
 }
 
-// Each rare operation with its field number in the `Command` message.
+// Lists each rarely used operation with its field number in the `Command` protobuf message.
 rare_operations! {
     18 => CreateDocument,
     20 => RenameDocument,

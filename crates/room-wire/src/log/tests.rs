@@ -113,7 +113,7 @@ const SEND_AND_ADVANCE: &str = concat!(
     "8a0103088004",                                   // advance
 );
 
-/// Existing logs contain these bytes, so their meaning must never change.
+/// Existing Raft logs contain entries in this encoding, so the meaning of the expected bytes must never change.
 #[test]
 fn log_entry_encoding_is_stable() {
     assert_eq!(hex(&encode_batch(TIME, &send_and_advance_commands())), format!("0807{SEND_AND_ADVANCE}"));
@@ -129,7 +129,8 @@ fn log_entry_encodes_its_feature_level() {
     }
 }
 
-/// Fields that a session repeats in two commands are encoded only once.
+/// When two commands in one log entry have equal fields, such as the session id, the entry encodes those fields only
+/// once.
 #[test]
 fn encoding_of_repeated_commands_is_stable() {
     let push = |clock| Command {
@@ -303,8 +304,8 @@ fn encoding_of_stream_events_is_stable() {
 
 #[test]
 fn incomplete_clock_lists_are_rejected() {
-    // Builds and decodes a log entry with an update of document "a". `list` is the packed list of clocks in the field
-    // with the number `field`.
+    // Builds and decodes a log entry that holds an update of document "a". The update has `list`, a packed list of Yjs
+    // clocks, in its protobuf field number `field`.
     let push_with = |field: u8, list: &[u8]| {
         let mut push = vec![0x1a, 0x01, b'a', 0x2a, 0x01, b'b', field << 3 | 2, list.len() as u8];
         push.extend_from_slice(list);

@@ -9,7 +9,8 @@ use conclave_types::{Sequence, UpdateClocks};
 use super::documents::{added_clocks, required_clocks};
 use super::{Decoded, Decoder, unknown};
 
-/// Index of the last command of each kind whose fields a later command may reuse.
+/// Positions of the most recent session frame, queue send and document update among the decoded commands. A later
+/// command may reuse fields of these commands.
 #[derive(Default)]
 pub(super) struct PreviousCommands {
     frame: Option<usize>,

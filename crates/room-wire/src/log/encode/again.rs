@@ -5,8 +5,8 @@ use conclave_room::{Command, Operation, Origin, SessionFrame};
 
 use super::{bytes, clocks, element, estimate_added_clocks_size, estimate_required_clocks_size, nested, uint};
 
-/// The most recent session frame, queue send and document update in the log entry. A later command may omit the fields
-/// that it shares with them.
+/// The most recent session frame, queue send and document update written to the log entry. A later command may omit a
+/// field, such as the queue name, whose value is the same as in these commands.
 #[derive(Default)]
 pub(super) struct PreviousCommands<'a> {
     frame: Option<&'a SessionFrame>,
@@ -26,8 +26,9 @@ impl<'a> PreviousCommands<'a> {
         }
     }
 
-    /// Writes the origin of a session's command in short form, as the difference from the previous session frame in the
-    /// entry. Returns false and writes nothing if the short form does not apply.
+    /// Writes the origin of a session's command in short form: only the increase of its sequence numbers since the
+    /// previous session frame in the log entry. Returns false and writes nothing if the origin cannot be expressed that
+    /// way, for example because the session differs.
     pub(super) fn try_encode_short_origin(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
@@ -45,8 +46,9 @@ impl<'a> PreviousCommands<'a> {
         is_step
     }
 
-    /// Writes a queue send or a document update in short form, if it has the same target and author as the previous
-    /// operation of its kind. Otherwise returns false and writes nothing.
+    /// Writes a queue send or a document update in short form, without its room, queue or path, and author. These
+    /// fields must equal those of the previous send or update in the log entry. Returns false and writes nothing if the
+    /// short form does not apply.
     pub(super) fn try_encode_short_operation(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (

@@ -362,8 +362,8 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     })
 }
 
-/// Changes the field that `which` selects, so that the command differs from the one it was copied from and cannot use
-/// the short encoding. Most values of `which` change nothing.
+/// Changes the field that `which` selects in a copied command. The encoder can then no longer omit the fields that the
+/// copy shares with its original. Most values of `which` change nothing.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {
