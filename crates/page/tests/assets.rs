@@ -50,8 +50,8 @@ fn committed_assets_match_a_build_of_their_source() {
     }
 }
 
-/// Reports a skipped test, bypassing output capture: one line on stderr for people, and one on stdout that the task
-/// runner counts.
+/// Reports a skipped test, bypassing the test harness's output capture. Writes one line to stderr for the developer,
+/// and one line to stdout for `cargo xtask` to count.
 fn report_skipped(test: &str, reason: &str) {
     // Ignore write errors: a closed terminal should not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason}");

@@ -21,8 +21,8 @@ mod share;
 
 use assignment::Assignment;
 
-/// Maximum number of times that the planner is rerun on its own result. Usually one rerun confirms that nothing
-/// changes. But if a full node blocked a replica's move to another zone, a rerun may find a way to move it.
+/// Maximum number of times that the planner is rerun on its own result. Usually the first rerun changes nothing. A
+/// rerun helps when a replica should move to another zone, but the target node was full in the previous pass.
 const MAX_IMPROVEMENTS: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +52,8 @@ pub struct PlanNode {
 pub enum NodeState {
     /// Can receive replicas and lead shards.
     Up,
-    /// About to restart: keeps its replicas, receives no new ones and does not lead.
+    /// The node is about to restart. It keeps its replicas but gets no new ones, and other nodes are preferred as
+    /// leaders.
     Draining,
     /// Being removed: all its replicas must move to other nodes.
     Leaving,
@@ -66,7 +67,7 @@ pub struct CurrentShard {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
-    /// Shard k at position k.
+    /// The planned placement of each shard, indexed by shard id.
     pub shards: Vec<PlannedShard>,
 }
 
@@ -101,7 +102,8 @@ pub enum PlanError {
     Weight(NodeUuid),
 }
 
-/// Plans the placement of all shards. The result is stable: planning again from it moves nothing.
+/// Plans the placement of all shards. The plan is stable: once the cluster has executed the plan, a second call moves
+/// nothing.
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     let mut plan = plan_once(input)?;
     for _ in 0..MAX_IMPROVEMENTS {
@@ -136,20 +138,22 @@ fn plan_once(input: &PlanInput) -> Result<Plan, PlanError> {
     Ok(Plan { shards })
 }
 
-/// Planner state. A node is identified by its index in `nodes`, which is sorted so that the input order has no effect.
+/// Working state of the planner. A node is identified by its index in `nodes`. `nodes` is sorted by uuid, so that the
+/// plan does not depend on the order of the input.
 struct Planner<'a> {
     nodes: Vec<&'a PlanNode>,
     replication: usize,
     /// For each shard, all nodes that are up, the most preferred first.
     order: Vec<Vec<usize>>,
-    /// For each shard, the nodes that hold it now: nodes that are up in preference order, then draining nodes.
+    /// For each shard, the nodes that hold a replica now. Nodes that are up come first, in order of preference;
+    /// draining nodes come last.
     current: Vec<Vec<usize>>,
     current_leader: Vec<Option<usize>>,
     /// Maximum number of replicas of one shard in one zone.
     zone_limit: usize,
 }
 
-/// The zone constraint for placing an additional replica.
+/// Selects whether a new replica must respect the limit of replicas per zone (`Spread`) or may go to any zone (`Any`).
 #[derive(Clone, Copy)]
 enum Zones {
     Spread,
@@ -190,7 +194,8 @@ impl<'a> Planner<'a> {
         self.nodes[node].state == NodeState::Up
     }
 
-    /// The nodes of each shard, the most preferred first.
+    /// Chooses the nodes that hold each shard's replicas. Returns one list per shard, with the most preferred node
+    /// first.
     fn replicas(&self) -> Vec<Vec<usize>> {
         let mut assignment = Assignment::new(self.order.len(), self.replica_bounds());
         self.keep_current_replicas(&mut assignment);
@@ -222,9 +227,9 @@ impl<'a> Planner<'a> {
         (0..self.nodes.len()).map(weight).collect()
     }
 
-    /// Keeps replicas on their current nodes where possible. Handles every shard's first choice of node, then every
-    /// shard's second choice, and so on. A node that reaches its load bound therefore gives up the shards that rank it
-    /// lowest.
+    /// Keeps replicas on their current nodes where possible. Each shard ranks its current nodes by preference. The
+    /// first pass assigns every shard to its first-ranked node, the second pass to its second-ranked node, and so on. A
+    /// node that reaches its load limit therefore loses the shards that prefer it least.
     fn keep_current_replicas(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
@@ -241,12 +246,12 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Gives every shard the replicas it lacks, as far as bounds and zones allow.
+    /// Adds the missing replicas of every shard, as far as the nodes' load limits and the `zones` constraint allow.
     fn fill(&self, assignment: &mut Assignment, zones: Zones) {
         let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
             let current = self.current[shard].iter().filter(|node| self.is_up(**node));
-            // Try the shard's current nodes first. Otherwise each replanning could move replicas that were placed
-            // without the zone constraint.
+            // Try the shard's current nodes first. An earlier plan may have put a replica into a zone that already had
+            // enough. Without this preference, every new plan could move that replica again.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_has_room_for_replica(nodes, given_up, *node),
@@ -259,8 +264,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Last resort when draining nodes make the load bounds impossible to meet: overloads a node rather than leave a
-    /// shard under-replicated.
+    /// Adds the replicas that are still missing, even if a node exceeds its load limit. Draining nodes can make the
+    /// limits impossible to meet, and an overloaded node is better than an under-replicated shard.
     fn fill_regardless_of_load(&self, assignment: &mut Assignment) {
         for (shard, order) in self.order.iter().enumerate() {
             while assignment.nodes(shard).len() < self.replication {
@@ -277,8 +282,8 @@ impl<'a> Planner<'a> {
         there < self.zone_limit
     }
 
-    /// Chooses each shard's leader among its replicas that are up, balanced by node weight. `None` for a shard without
-    /// replicas.
+    /// Chooses each shard's leader, preferring replicas on nodes that are up. Each node leads a number of shards in
+    /// proportion to its weight. A shard without replicas gets `None`.
     fn leaders(&self, replicas: &[Vec<usize>]) -> Vec<Option<usize>> {
         let shards = replicas.len();
         let mut assignment = Assignment::new(shards, share::bounds(&self.weights(), shards, shards));
@@ -295,8 +300,8 @@ impl<'a> Planner<'a> {
         };
         for (shard, nodes) in replicas.iter().enumerate() {
             if assignment.nodes(shard).is_empty() && !assignment.place(shard, &options) {
-                // Each of the shard's nodes is draining or already leads its maximum number of shards. Pick the one
-                // that leads the fewest, preferring nodes that are up.
+                // Every node that holds this shard is draining or already leads its maximum number of shards. Prefer a
+                // node that is up, and among those the node that leads the fewest shards.
                 let able = nodes.iter().copied().min_by_key(|node| (!self.is_up(*node), assignment.load(*node)));
                 able.into_iter().for_each(|node| assignment.add(shard, node));
             }

@@ -1,12 +1,13 @@
-//! Orders the nodes by preference for each shard, using consistent hashing so that adding or removing a node changes
-//! little.
+//! Orders the nodes by preference for each shard. Consistent hashing keeps the orders mostly unchanged when a node is
+//! added or removed.
 //!
 //! This module works around three limits of the `hashring` crate:
-//! - It has no virtual nodes or weights, so each node gets 64 points on the hash ring per unit of weight.
-//! - It hashes through Rust's `Hash` trait, whose output is not portable. So our keys write explicit bytes into a fixed
-//!   hash function.
-//! - Asked for as many replicas as the ring has points, it returns one point twice. We ask for one less, which returns
-//!   each point once.
+//! - `hashring` has no virtual nodes or weights. This module adds 64 points to the hash ring for each unit of a node's
+//!   weight.
+//! - `hashring` hashes through Rust's `Hash` trait, whose output is not portable. The key types here write explicit
+//!   bytes into a fixed hash function.
+//! - `hashring` returns one point twice when asked for as many replicas as the ring has points. This module asks for
+//!   one replica less, and gets each point once.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -115,7 +116,8 @@ mod tests {
         assert!((0..256).all(|shard| up.candidates(ShardId(shard)) == down.candidates(ShardId(shard))));
     }
 
-    /// A new version with a different order would move replicas in its first plan.
+    /// The node order must be the same in every release. If it changed, the first plan after an upgrade would move
+    /// replicas.
     #[test]
     fn ring_order_matches_the_recorded_values() {
         let order = |shard| ring(1..=5).candidates(ShardId(shard)).iter().map(|node| node.0[0]).collect::<Vec<_>>();

@@ -19,9 +19,10 @@ pub fn slot(project: &ProjectId, room: &RoomName) -> Slot {
     Slot((xxh3_64(&bytes) >> SLOT_SHIFT) as u16)
 }
 
-/// The shard that a slot falls into: shards are contiguous ranges of slots of equal length.
+/// Returns the shard that a hash slot belongs to. Each shard covers a contiguous range of slots, and all ranges have
+/// equal length.
 ///
-/// `shard_count` is the cluster's: a power of two, at most 4,096. Panics on any other.
+/// Panics unless `shard_count`, the cluster's number of shards, is a power of two and at most 4,096.
 pub fn shard_of(slot: Slot, shard_count: u16) -> ShardId {
     ShardId(slot.0 / slots_per_shard(shard_count))
 }
@@ -66,7 +67,8 @@ mod tests {
         assert_eq!(slot_of(&long, &long), 9_784);
     }
 
-    /// XXH3-64 as published, so that a client in another language finds the same slots.
+    /// The hash must be standard XXH3-64, so that a client in another language can compute the same hash slot for a
+    /// room.
     #[test]
     fn slot_hash_matches_the_xxh3_reference_values() {
         assert_eq!(xxh3_64(b""), 0x2d06_8005_38d3_94c2);

@@ -1,4 +1,5 @@
-//! Reads the rules of each public method from its options (`options.proto`), and checks them against its messages.
+//! Reads the custom options of each public RPC method (see `options.proto`). Checks that the options agree with the
+//! method's request and response messages.
 
 use protox::prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor,
@@ -18,12 +19,13 @@ pub struct Method {
     pub name: String,
     pub request: String,
     pub response: String,
-    /// Names of enum values without their prefix, such as `READ`.
+    /// `kind`, `scope` and `resume` hold the values of the method's enum options without their prefix: `READ` for
+    /// `KIND_READ`.
     pub kind: String,
     pub scope: String,
     pub resume: String,
     pub feature_level: u32,
-    /// Field 1 of the request; none if the request names no resource.
+    /// Field 1 of the request, which names the room or another resource. `None` if the request names no resource.
     pub resource: Option<FieldDescriptor>,
     pub request_id: Option<FieldDescriptor>,
     pub at_most_once: Option<FieldDescriptor>,
@@ -31,9 +33,9 @@ pub struct Method {
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
     pub has_revision: bool,
-    /// True if the response contains a message of this package, which makes its Rust type large. Such responses are
-    /// boxed in the `ServerFrame` body enum. Otherwise every reply would be as large as the largest response, including
-    /// the very frequent reply to a send.
+    /// True if the response has a nested `conclave.v1` message, which makes the response's Rust type large. The
+    /// `ServerFrame` body enum boxes large responses. Without the box, every reply would take as much memory as the
+    /// largest response, even the very frequent `SendItems` reply.
     pub has_large_response: bool,
 }
 
@@ -134,7 +136,7 @@ fn field_of_type(pool: &DescriptorPool, frame: &str, message: &MessageDescriptor
     frame.fields().find(|field| field.kind().as_message() == Some(message))
 }
 
-/// Returns the name of an enum field's value, without the prefix that repeats the field's name.
+/// Returns the name of an enum field's value without its prefix: `READ` if the field `kind` is `KIND_READ`.
 fn enum_field(rules: &DynamicMessage, field: &str) -> String {
     let name = rules.fields().find(|(found, _)| found.name() == field);
     let name = name.and_then(|(field, value)| enum_value_name(&field.kind(), value.as_enum_number()));

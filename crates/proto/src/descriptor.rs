@@ -12,7 +12,8 @@ use crate::v1::ErrorReason;
 const PACKAGE: &str = "conclave.v1";
 const WITH_COMMENTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public_with_comments.binpb"));
 
-// Field numbers from descriptor.proto, which make up the source location path of an element.
+// Field numbers from descriptor.proto. `SourceCodeInfo` identifies a message, field or method by a path of these
+// numbers.
 const FILE_MESSAGE: i32 = 4;
 const FILE_ENUM: i32 = 5;
 const FILE_SERVICE: i32 = 6;
@@ -109,7 +110,7 @@ fn api_descriptor_matches_the_committed_file() {
     assert!(committed == crate::FILE_DESCRIPTOR_SET, "files came or went: `cargo xtask fix` accepts it");
 }
 
-/// A gateway routes by field 1 of a request and reads nothing else of it.
+/// A gateway chooses the host for a request by reading only the request's field 1.
 #[test]
 fn field_1_of_every_request_is_its_resource() {
     let files = public_files();
@@ -139,9 +140,8 @@ fn assert_field_1_is_a_string_named(message: &DescriptorProto, names: &[&str]) {
     assert_eq!((first.r#type(), first.label()), (Type::String, Label::Optional), "{}", message.name());
 }
 
-/// A gateway resumes all server streams with the same code, which uses the request's `after_revision` and each
-/// response's `revision`. For that to work, every stream response must have the same fields as a session's event
-/// frames.
+/// A gateway resumes all server streams with the same code. That code reads each response's `revision` and sets the
+/// request's `after_revision`. Every stream response must therefore have the same fields as a session's event frames.
 #[test]
 fn server_streams_have_the_fields_needed_to_resume() {
     let files = public_files();
@@ -173,7 +173,8 @@ fn server_streams_have_the_fields_needed_to_resume() {
     assert_eq!(field(find(".Subscribe"), "after_revision"), Some((2, Type::Uint64, false)));
 }
 
-/// The gateway's partial parser separates a frame's envelope from its body by field number alone.
+/// A gateway does not decode frames fully. It treats fields 1 to 9 as the frame's header (the envelope) and any higher
+/// field as the body.
 #[test]
 fn envelope_fields_are_below_10_and_body_fields_match_their_constants() {
     let files = public_files();

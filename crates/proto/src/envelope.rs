@@ -1,9 +1,9 @@
-//! Partial parsing for gateways. Reads the resource name (field 1) of a request. For a session frame, reads its
-//! envelope (the numeric header fields) and the kind of its body.
+//! Lets a gateway read a few fields of a request without decoding the rest. From a request, it reads the resource name
+//! (field 1). From a session frame, it reads the envelope (the numeric header fields) and the kind of the body.
 //!
-//! Nothing is fully decoded or copied. Payloads are skipped by their length, so a frame of a feature that this version
-//! does not know passes through unchanged. The host later decodes the same bytes with generated code. A frame with two
-//! bodies is rejected here, because gateway and host could interpret it differently.
+//! The parser copies nothing and skips payloads by their length. A gateway can therefore forward frames of features
+//! that its version does not know. The host later decodes the same bytes with generated code. The parser rejects a
+//! frame with two bodies, because gateway and host could interpret such a frame differently.
 
 mod again;
 
@@ -11,13 +11,13 @@ use crate::wire::{Fields, Malformed};
 
 pub use again::{resubscribe, with_after_revision, with_credit, without_sequence};
 
-/// Request header with an id that the gateway assigns to a client's server stream. The id stays the same when the
-/// gateway reopens the stream, so that hosts can recognise the stream.
+/// Name of the gRPC header in which a gateway sends its id for a client's server stream. The gateway sends the same id
+/// when it reopens the stream, so that hosts can recognise the stream.
 pub const STREAM_HEADER: &str = "conclave-stream";
 
-/// The encoding of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends it to a
-/// request that it resumes, so that a document deleted in the meantime is not recreated. The appended field overrides
-/// the client's value, because protobuf keeps a field's last value.
+/// The encoding of `create: false`, field 4 of `OpenDocumentRequest` and of `Subscribe`. A gateway appends these bytes
+/// when it resends a request to resume a stream. The resent request then cannot recreate a document that was deleted in
+/// the meantime. The appended field overrides the client's value, because protobuf keeps a field's last value.
 pub const NO_CREATE: [u8; 2] = [4 << 3, 0];
 
 /// Field numbers of a frame's body. A reply uses the same number as its request.
@@ -37,23 +37,23 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
-    // Field numbers of the few RPC requests that are inspected without decoding the frame. `crate::methods` has the
-    // numbers of all RPCs.
+    // Field numbers of the few RPC requests that gateways or hosts inspect without decoding the whole frame.
+    // `crate::methods` has the field numbers of all RPCs.
     pub const SEND_ITEMS: u32 = 21;
     pub const ATTACH_PARTICIPANT: u32 = 68;
     pub const DETACH_PARTICIPANT: u32 = 69;
 
-    /// First body field number; lower numbers belong to the envelope.
+    /// Lowest field number of a frame's body. Lower numbers are header fields, such as the sequence number.
     pub(super) const FIRST: u32 = 10;
-    /// Field numbers reserved for write requests (durable frames), including future ones. A write is applied once, and
-    /// its result is stored until the client acknowledges the reply.
+    /// Field numbers reserved for current and future write requests (durable frames). The host applies a write once,
+    /// and stores the write's result until the client acknowledges the reply.
     pub(super) const DURABLE: std::ops::Range<u32> = 20..60;
 }
 
-/// The body of a frame: which field of the oneof, and its bytes.
+/// The undecoded body of a frame: the number of the oneof field that is set, and that field's bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Body<'a> {
-    /// A field number from [`body`], or one added by a later version.
+    /// Protobuf field number of the body: a constant from [`body`], or a number that a later version added.
     pub field: u32,
     pub message: &'a [u8],
 }
@@ -74,8 +74,8 @@ impl<'a> ClientEnvelope<'a> {
         Ok(ClientEnvelope { sequence, acknowledged, subscription, body })
     }
 
-    /// True if the frame is a write, which must be applied only once and whose reply the client acknowledges. Any other
-    /// frame is safe to resend.
+    /// True if the frame is a write. The host must apply a write only once, and the client must acknowledge the write's
+    /// reply. All other frames are safe to resend.
     pub fn is_durable(&self) -> bool {
         self.body.is_some_and(|body| body::DURABLE.contains(&body.field))
     }
@@ -126,7 +126,8 @@ impl<'a> ServerEnvelope<'a> {
     }
 }
 
-/// Returns field 1 of a request, which names its resource. `None` if the field is absent, which means empty.
+/// Returns field 1 of a request, which holds the resource name. Returns `None` if the field is absent, which in
+/// protobuf means an empty name.
 pub fn peek_field_1(request: &[u8]) -> Result<Option<&str>, Malformed> {
     let mut resource = None;
     for field in Fields::of(request) {
@@ -141,7 +142,7 @@ pub fn peek_field_1(request: &[u8]) -> Result<Option<&str>, Malformed> {
 /// Field number of `after_revision` in `Subscribe` and stream requests, and of `revision` in server stream elements.
 const REVISION: u32 = 2;
 
-/// Returns the revision of a server stream element, or 0 if it has none.
+/// Returns the `revision` field of one encoded response of a server stream, or 0 if the field is absent.
 pub fn peek_revision(element: &[u8]) -> Result<u64, Malformed> {
     let mut revision = 0;
     for field in Fields::of(element) {
@@ -329,7 +330,8 @@ mod tests {
             prop_assert_eq!(seen.body, Some(expected));
         }
 
-        /// On arbitrary bytes, the partial parser agrees with generated code whenever both succeed.
+        /// On arbitrary bytes, the `peek` functions and the generated decoder read the same values whenever both
+        /// succeed.
         #[test]
         fn peeking_arbitrary_bytes_agrees_with_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..80)) {
             let (peeked, decoded) = (ClientEnvelope::peek(&bytes), v1::ClientFrame::decode(&bytes[..]));

@@ -1,8 +1,9 @@
 //! Encodes outgoing events once and shares the bytes among all recipients.
 //!
-//! [`EventBatch`] replaces `conclave.v1.EventBatch` in the generated code. It holds its events encoded, in shared
-//! buffers. A host puts the same buffers into the frames of all recipients, which costs one byte copy per recipient and
-//! no per-event work. A recipient decodes with [`EventBatch::events`].
+//! [`EventBatch`] replaces `conclave.v1.EventBatch` in the generated code. A batch holds already encoded events in
+//! shared buffers. A host puts the same buffers into the frames of all recipients. Sending a batch therefore only
+//! copies its bytes once per recipient, and encodes no event again. A recipient decodes the batch with
+//! [`EventBatch::events`].
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use conclave_types::Timestamp;
@@ -28,7 +29,7 @@ const STATE: u32 = 3;
 const PART: u32 = 4;
 const MORE: u32 = 5;
 
-/// One event encoded as an element of a batch: field key, length and message.
+/// One event, encoded as an element of `EventBatch.events`: field key, length and message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedEvent(Bytes);
 
@@ -188,7 +189,7 @@ fn put_uint(out: &mut Vec<u8>, field: u32, value: u64) {
     }
 }
 
-/// Events in order, encoded.
+/// An ordered list of already encoded events.
 #[derive(Debug, Clone, Default)]
 pub struct EventBatch {
     chunks: Vec<Bytes>,
@@ -218,8 +219,7 @@ impl EventBatch {
 
     /// Returns the number of events without decoding them.
     pub fn count(&self) -> usize {
-        // `chunks` always has one element per event, both in a batch that was built locally and in one that was
-        // decoded.
+        // Both `push` and decoding add exactly one chunk per event.
         self.chunks.len()
     }
 

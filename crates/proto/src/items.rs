@@ -1,7 +1,8 @@
 //! Checks incoming queue items against their limits and produces the bytes to store.
 //!
-//! An item is stored as an encoded `NewItem`. Items without options keep the sender's own bytes ([`SendWithoutOptions`]); all
-//! others are decoded and encoded again.
+//! A host stores an item as an encoded `NewItem`. If the items of a request have no options ([`SendWithoutOptions`]),
+//! the host stores the bytes that the sender encoded. The host decodes the items of all other requests and encodes them
+//! again.
 
 use bytes::Bytes;
 use conclave_types::limits::{
@@ -18,20 +19,22 @@ pub const MAX_CONTENT_TYPE_BYTES: usize = 128;
 /// Maximum total size of the keys and values of an item's headers, which are read with every delivery.
 pub const MAX_HEADERS_BYTES: usize = 16 << 10;
 
-/// A `SendItemsRequest` whose items have no options and are within their limits, which is the common case.
+/// A `SendItemsRequest` in which each item has only a body and possibly a content type. All items are within the size
+/// limits. Most sends have this form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendWithoutOptions {
     /// The queue's resource name: valid UTF-8, but not parsed yet.
     pub parent: Bytes,
     /// 1 to 128 encoded `NewItem`s, as slices of the frame.
     pub items: Vec<Bytes>,
-    /// True to create a missing queue; the default if the request omits the field.
+    /// True if the host should create the queue when it does not exist. Defaults to true if the request omits the
+    /// field.
     pub create: bool,
 }
 
 impl SendWithoutOptions {
-    /// Reads a frame's request without decoding it. Returns `None` if it needs full decoding, because it has options or
-    /// is invalid.
+    /// Parses the `SendItemsRequest` in a frame without copying its items. Returns `None` if the request has options or
+    /// is invalid; the caller must then use the generated decoder.
     pub fn read(frame: &Bytes, request: &[u8]) -> Option<SendWithoutOptions> {
         let mut send = SendWithoutOptions { parent: Bytes::new(), items: Vec::with_capacity(1), create: true };
         for field in Fields::of(request) {
@@ -49,9 +52,9 @@ impl SendWithoutOptions {
     }
 }
 
-/// True if an item has only a body and optionally a non-JSON content type, and is within the size limit. The limit is
-/// checked against the whole encoding, not just the body. Otherwise a sender could repeat the body field, and every
-/// copy would be stored.
+/// True if an item is within the size limit and has only a body and possibly a non-JSON content type. The size limit
+/// applies to the item's whole encoding, not just the body. If only the body were checked, a sender could repeat the
+/// body field, and the host would store every copy.
 fn is_item_without_options(item: &[u8]) -> bool {
     let has_room = item.len() <= MAX_ITEM_BYTES;
     has_room
@@ -65,7 +68,7 @@ fn is_item_without_options(item: &[u8]) -> bool {
         })
 }
 
-/// Checks decoded items against their limits and encodes each again, which copies its body once.
+/// Encodes decoded items and checks each against the item limits. Encoding copies each item's body once.
 pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
     check_item_count(items.len())?;
     let encode = |(index, item): (usize, &v1::NewItem)| {
@@ -174,7 +177,7 @@ mod tests {
             prop_assert_eq!(&send.items, &encode_items(&items).expect("small items"));
         }
 
-        /// The fast path never panics, and accepts only input that generated code also accepts.
+        /// `SendWithoutOptions::read` never panics, and accepts only input that the generated decoder also accepts.
         #[test]
         fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);
@@ -203,8 +206,9 @@ mod tests {
         assert_eq!((read(vec![]), read(vec![plain.clone(); MAX_BATCH_ITEMS + 1])), (None, None));
         assert!(read(vec![plain; MAX_BATCH_ITEMS]).is_some());
 
-        // An item that repeats its body field must not take the fast path if the two bodies together exceed the limit.
-        // Generated code keeps only the last body, but the fast path would store both.
+        // Build an item whose encoding has two body fields that together exceed the size limit.
+        // `is_item_without_options` must reject this item, because the host would store both bodies. The generated
+        // decoder keeps only the last body.
         let half = item(vec![0; MAX_ITEM_BYTES / 2 + 1]).encode_to_vec();
         assert!(is_item_without_options(&half) && !is_item_without_options(&[&half[..], &half].concat()));
     }

@@ -1,8 +1,8 @@
 //! Checks incoming messages against their limits.
 //!
-//! Durable and ephemeral messages are both kept and forwarded as the `NewMessage` bytes that the sender encoded.
-//! [`ReceivedPost::read`] and [`ReceivedEphemeral::read`] locate those bytes in the request and check the limits
-//! without copying the body; unknown fields are preserved. A host sends a message out as an
+//! A host keeps and forwards each durable or ephemeral message as the `NewMessage` bytes that the sender encoded,
+//! including unknown fields. [`ReceivedPost::read`] and [`ReceivedEphemeral::read`] locate those bytes in the request
+//! and check the limits without copying the body. The host sends the message to subscribers as an
 //! [`EncodedEvent::message`](crate::events::EncodedEvent::message).
 
 use bytes::Bytes;
@@ -14,17 +14,18 @@ use crate::status::ApiError;
 use crate::v1;
 use crate::wire::{Fields, Malformed};
 
-/// A `PostMessageRequest` whose message is within its limits. `parent` is not parsed yet.
+/// A `PostMessageRequest` whose message has passed the size checks. The room name in `parent` is not validated yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedPost<'a> {
     pub parent: &'a str,
-    /// The bytes of a `NewMessage`, a slice of the request.
+    /// The encoded `NewMessage`, which shares the request's buffer.
     pub message: Bytes,
     /// Empty when the request has none; at most 64 bytes.
     pub request_id: &'a str,
 }
 
-/// A `SendEphemeralRequest` whose message is within its limits. `parent` and the receivers are not parsed yet.
+/// A `SendEphemeralRequest` whose message has passed the size checks. The room name in `parent` and the recipient names
+/// in `to` are not validated yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReceivedEphemeral<'a> {
     pub parent: &'a str,
@@ -154,7 +155,8 @@ mod tests {
             prop_assert_eq!(received.to, to);
         }
 
-        /// The partial parser never panics, and agrees with generated code on the input that it accepts.
+        /// `ReceivedPost::read` and `ReceivedEphemeral::read` never panic. When they and the generated decoder both
+        /// accept an input, the fields are equal.
         #[test]
         fn arbitrary_requests_are_parsed_like_generated_code(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
             let bytes = Bytes::from(bytes);

@@ -1,8 +1,11 @@
-//! The methods of the public API, as their options in the proto files describe them.
+//! Describes each RPC method of the public API, based on the method's options in the proto files.
 //!
-//! The build generates [`METHODS`], the implementations of [`Call`] and [`Framed`], and the macros `for_each_service!`,
-//! `for_each_unary!`, `for_each_stream!` and `for_each_frame!`. Gateways, hosts and the Rust client use these and have no
-//! list of methods of their own.
+//! The build script generates:
+//! - [`METHODS`];
+//! - the implementations of [`Call`] and [`Framed`];
+//! - the macros `for_each_service!`, `for_each_unary!`, `for_each_stream!` and `for_each_frame!`.
+//!
+//! Gateways, hosts and the Rust client all use this generated code instead of keeping their own lists of methods.
 
 use conclave_types::FeatureLevel;
 use prost::Message;
@@ -10,7 +13,7 @@ use prost::Message;
 pub use crate::v1::method_rules::{Kind, Resume, Scope};
 use crate::v1::{self, client_frame, server_frame};
 
-/// The rules of one method.
+/// Properties of one RPC method, such as its gRPC path and the permission that it needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Method {
     /// Method name, such as `SendItems`.
@@ -22,15 +25,15 @@ pub struct Method {
     pub resume: Resume,
     /// The feature level that introduced the method.
     pub feature_level: FeatureLevel,
-    /// Field numbers of the request id and the at-most-once flag. A gateway uses them to read these fields without
-    /// decoding the whole request.
+    /// Field numbers of the request id and of the flag for at-most-once delivery, if the request has these fields. A
+    /// gateway uses the numbers to read both fields without decoding the whole request.
     pub request_id_field: Option<u32>,
     pub at_most_once_field: Option<u32>,
     /// The method's field number in client and server frames; `None` if it is not available in sessions.
     pub frame_field: Option<u32>,
 }
 
-/// The request of a method.
+/// Implemented by the request message of each public RPC method.
 pub trait Call: Message + Default + 'static {
     /// The response, or one element of the response stream.
     type Response: Message + Default + 'static;
@@ -50,11 +53,12 @@ pub trait Call: Message + Default + 'static {
         None
     }
 
-    /// Makes a stream's request ask only for events after this revision. Does nothing for streams without a history.
+    /// Changes a stream request so that it asks only for events after the given revision. Does nothing if the stream
+    /// cannot replay past events.
     fn resume_after(&mut self, _revision: u64) {}
 }
 
-/// A request that is also a session frame.
+/// A request that a client can also send as a frame of a session stream.
 pub trait Framed: Call {
     fn into_body(self) -> client_frame::Body;
 

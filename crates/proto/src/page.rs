@@ -1,7 +1,7 @@
-//! Page tokens of `ListRooms`, which hold the next shard and the position within it.
+//! Page tokens of `ListRooms`. A token holds the shard to list next and the position within that shard.
 //!
-//! Rooms are spread over shards, so a listing visits the shards in order. The format is `shard` or `shard.slot.room`,
-//! and is opaque to clients.
+//! Rooms are spread over shards, so a listing visits the shards in order. A token has the form `shard` or
+//! `shard.slot.room`. Clients must treat tokens as opaque.
 
 use std::fmt;
 use std::str::FromStr;
@@ -13,7 +13,7 @@ use crate::status::ApiError;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomsPage {
     pub shard: ShardId,
-    /// The last room of the previous page, if it was in this shard.
+    /// The last room of the previous page, if that room is in `shard`. The listing continues after this room.
     pub after: Option<(Slot, RoomName)>,
 }
 

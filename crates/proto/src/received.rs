@@ -1,8 +1,9 @@
 //! Decodes client frames on a host, with a fast path for simple sends.
 //!
-//! Most frames of busy senders are sends of items without options. Those are parsed in place, and their items keep the
-//! sender's bytes. All other frames, including invalid ones, are decoded by the generated code. This module also
-//! includes a `SessionService` server that is generated for this frame type.
+//! A busy sender mostly sends `SendItems` frames whose items have no options. The fast path parses these frames in
+//! place, and keeps each item as the bytes that the sender encoded. The generated decoder handles all other frames,
+//! including invalid ones. This module also includes a generated `SessionService` server that receives
+//! [`ReceivedFrame`]s.
 
 use bytes::{Buf, Bytes};
 use prost::{DecodeError, Message};
@@ -33,7 +34,7 @@ pub enum ReceivedBody {
 }
 
 impl ReceivedFrame {
-    /// Parses a frame that only sends items without options; `None` for any other frame.
+    /// Parses a `SendItems` frame that qualifies as a [`SendWithoutOptions`]. Returns `None` for any other frame.
     fn parse_send_without_options(frame: &Bytes) -> Option<ReceivedFrame> {
         let (mut sequence, mut acknowledged, mut send) = (0, 0, None);
         for field in Fields::of(frame) {

@@ -18,14 +18,15 @@ pub struct QueuePath {
     pub queue: QueueName,
 }
 
-/// `rooms/{room}/documents/{path}`; the path may have slashes.
+/// Parsed resource name of a document: `rooms/{room}/documents/{path}`. The path may contain slashes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DocumentResource {
     pub room: RoomName,
     pub path: DocumentPath,
 }
 
-/// `rooms/{room}/state/{key}`; the key may have slashes.
+/// Parsed resource name of an entry in a room's key-value state: `rooms/{room}/state/{key}`. The key may contain
+/// slashes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct EntryPath {
     pub room: RoomName,

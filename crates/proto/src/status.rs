@@ -103,7 +103,7 @@ pub fn reason_of(status: &Status) -> Option<ErrorReason> {
     reason(status.get_details_error_info()?)
 }
 
-/// Like [`reason_of`], for the status of a frame.
+/// Returns the error reason of a status inside a session frame. See [`reason_of`] for gRPC statuses.
 pub fn reason_of_frame(status: &pb::Status) -> Option<ErrorReason> {
     reason(status.get_details_error_info()?)
 }
@@ -113,7 +113,7 @@ pub fn metadata_of(status: &Status) -> BTreeMap<String, String> {
     status.get_details_error_info().map(|info| info.metadata.into_iter().collect()).unwrap_or_default()
 }
 
-/// Like [`metadata_of`], for the status of a frame.
+/// Returns the `ErrorInfo` metadata of a status inside a session frame. See [`metadata_of`] for gRPC statuses.
 pub fn metadata_of_frame(status: &pb::Status) -> BTreeMap<String, String> {
     status.get_details_error_info().map(|info| info.metadata.into_iter().collect()).unwrap_or_default()
 }

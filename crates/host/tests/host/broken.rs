@@ -11,11 +11,13 @@ use crate::cluster::{Cluster, PATIENCE, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const LEASE: Duration = Duration::from_secs(30);
-/// Offset of the record type in a key, after the group, class, slot and room.
+/// Byte offset of the record type in a storage key. The record type follows the Raft group (2 bytes), key class (1),
+/// hash slot (2) and room number (8).
 const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
-/// Waits until a host's replica stores items, then corrupts the packs (records of several items) that hold them. Packs
-/// are chosen because a delivery reads them from the store. Corruption of a cached record would go unnoticed.
+/// Waits until a host's replica stores queue items, then corrupts the packs that hold them. A pack is one stored record
+/// with several items. The test corrupts packs because the host reads them from the store for a delivery. The host
+/// would not notice corruption of a record that it has cached.
 async fn corrupt_stored_items(cluster: &Cluster, host: usize, group: GroupId) {
     let [high, low] = group.0.to_be_bytes();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };
@@ -86,7 +88,7 @@ async fn corrupt_leader_is_replaced_by_another_replica() {
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.send(items(JOBS, &["after"])).await).await;
     sent.expect("another leads");
     let (caller, queue) = cluster.retry_on_current_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
-    // The unanswered receive may or may not have leased an item; everything else must be unchanged.
+    // The failed receive above may or may not have leased an item. In both cases the queue must hold both items.
     let queue = queue.expect("a read");
     assert!(queue.size == 2 && queue.leased_count <= 1, "{queue:?}");
     drop(caller);

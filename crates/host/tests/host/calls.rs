@@ -44,7 +44,7 @@ impl Caller {
         Caller { channel: endpoint.tcp_nodelay(true).connect_lazy(), secret, claims, clock }
     }
 
-    /// Returns a caller on the same connection with other claims.
+    /// Returns a caller that uses the same connection but sends `claims` as its identity and permissions.
     pub fn claiming(&self, claims: Claims) -> Caller {
         Caller { claims, ..self.clone() }
     }
@@ -131,7 +131,7 @@ impl Caller {
         self.open(Hello { room: format!("rooms/{room}"), ..Default::default() }).await
     }
 
-    /// Resumes a session, stating that frames up to `sent` were sent.
+    /// Resumes a session. `sent` is the highest sequence number that the client reports as already sent.
     pub async fn resume(&self, room: &str, token: &Bytes, sent: u64) -> Result<Stream, Status> {
         self.open(Hello {
             room: format!("rooms/{room}"),
@@ -188,7 +188,7 @@ impl Stream {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged, subscription: 0, body: Some(body) });
     }
 
-    /// Sends a frame about a subscription.
+    /// Sends a frame whose `subscription` field is set, such as `Subscribe` or `Credit`.
     pub fn ask_for_subscription(&self, sequence: u64, subscription: u64, body: Asked) {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
@@ -242,8 +242,8 @@ impl Stream {
         }
     }
 
-    /// Waits until the host has started to work on all earlier frames. Does two round trips, a read and then a ping.
-    /// The host polls the work of earlier frames after it answers the read and before it answers the ping.
+    /// Waits until the host has started to process all frames sent so far. Sends `GetQueue` and then a ping, and waits
+    /// for each reply. Between these two replies, the host polls the pending work of the earlier frames.
     pub async fn settle(&mut self, sequence: u64, queue: &str) {
         self.ask(sequence, get_queue(queue));
         assert!(matches!(self.reply(sequence).await, Body::GetQueue(_)));

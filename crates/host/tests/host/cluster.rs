@@ -54,7 +54,7 @@ impl TestClock {
         self.jumped_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
-    /// Returns the true time: the wall clock without its jumps.
+    /// Returns the true time, which is the wall clock's time without the offsets that the test has injected.
     pub fn right(&self) -> Timestamp {
         Timestamp(EPOCH_MS).plus_ms(self.monotonic().as_millis() as u64)
     }
@@ -75,9 +75,11 @@ pub struct ClusterConfig {
     pub hosts: usize,
     pub shards: u16,
     pub replication: usize,
-    /// Initial forward skew of each host's wall clock. Hosts without an entry have none.
+    /// Time by which each host's wall clock starts ahead, indexed by host. A host without an entry starts with the
+    /// correct time.
     pub ahead: Vec<Duration>,
-    /// Time from a document's first edit to its automatic version.
+    /// Delay between a document's first edit and the moment when the host automatically saves a version of the
+    /// document.
     pub version_interval: Option<Duration>,
 }
 
@@ -100,7 +102,8 @@ struct HostState {
     engine: Arc<MemoryEngine>,
     clock: Arc<TestClock>,
     version_interval: Option<Duration>,
-    /// Listener that is bound up front, because hosts need each other's addresses before they start.
+    /// The host's TCP listener. It is bound before any host starts, because each host must know the addresses of all
+    /// hosts.
     listener: Option<std::net::TcpListener>,
 }
 
@@ -243,7 +246,7 @@ impl Cluster {
         conclave_placement::shard_of(slot, self.seeds[0].founding.shard_count)
     }
 
-    /// Waits for a hint that names a leader of the room's shard in a term above `term`.
+    /// Waits until the hosts report a leader of the room's shard in a term above `term`.
     async fn leader_after(&self, room: &str, term: u64) -> LeaderHint {
         let shard = self.shard_of(room);
         let mut leaders = self.client.leaders();
@@ -312,7 +315,8 @@ impl Cluster {
         }
     }
 
-    /// Returns a caller that acts as a gateway to one host, for a participant with all permissions.
+    /// Returns a test client that calls one host directly, as a gateway would. The client acts for `participant` and
+    /// has all permissions.
     pub async fn caller(&self, host: usize, participant: &str) -> Caller {
         let table = wait_for_table_where(self.table(), |_| true).await;
         let secret = table.secret.bytes().try_into().expect("32 bytes");

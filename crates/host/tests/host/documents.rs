@@ -239,7 +239,7 @@ async fn documents_are_listed_by_path_renamed_and_deleted() {
     assert_eq!(refusal(ada.delete_document(&name("c")).await), ErrorReason::DocumentNotFound);
     assert_eq!(ada.list_paths(0, "").await.0, ["a/b", "z"]);
 
-    // A document created at this path now is a different document.
+    // The document at path "a" was renamed above, so a push to "a" creates a new document.
     ada.push(&name("a"), replica(1).insert(TEXT, 0, "new").unwrap()).await.unwrap();
     assert_eq!(ada.read_document(&name("a")).await.text(TEXT), "new");
 }

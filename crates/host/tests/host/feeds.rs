@@ -1,5 +1,5 @@
-//! Tests that subscribers receive all events of a room, in order, and before any reply with the same or a later
-//! revision.
+//! Tests that subscribers receive all events of a room in order. In a session, each event must arrive before any reply
+//! that has the same or a later revision.
 
 mod documents;
 mod order;
@@ -58,7 +58,8 @@ impl Stream {
         }
     }
 
-    /// Subscribes and reads until the subscription is live. Returns the events received before that.
+    /// Subscribes to `resource` and reads until the host sends `Live`, which marks the end of the catch-up. Returns the
+    /// catch-up events.
     async fn follow(&mut self, sequence: u64, subscription: u64, resource: &str, after: u64) -> Vec<v1::Event> {
         self.ask_for_subscription(sequence, subscription, subscribe(resource, after));
         let frame = self.next().await.expect("the stream goes on");
@@ -83,7 +84,7 @@ impl Stream {
         }
     }
 
-    /// Reads a subscription's events until one has reached `revision`.
+    /// Reads a subscription's events until an event has at least the revision `revision`.
     async fn events_until(&mut self, subscription: u64, revision: u64) -> Vec<v1::Event> {
         let mut events = Vec::<v1::Event>::new();
         while events.last().is_none_or(|event| event.revision < revision) {

@@ -40,8 +40,8 @@ async fn stored_results_for_retries_survive_a_leader_change() {
         again.ask(sequence, send(JOBS, "once"));
     }
     again.ask(11, receive(JOBS, Duration::ZERO, Duration::from_secs(600)));
-    // The reply to the receive may arrive before the replies to the sends, because receives are not answered in frame
-    // order. Only durable frames and reads are.
+    // The reply to `ReceiveItems` may arrive before the replies to the earlier sends. The host keeps request order only
+    // for replies to writes and reads, and a receive counts as neither.
     let mut sent = Vec::new();
     let mut received = None;
     while sent.len() < 10 || received.is_none() {
@@ -126,7 +126,8 @@ async fn restarted_leader_rejoins_as_a_follower_and_catches_up() {
     let (_, mut last) = resume_on_current_leader(&cluster, &again, 2).await;
     last.ask(3, send(JOBS, "after"));
     assert_eq!(last.sent(3).await.first_item, 3);
-    // The restarted host also serves when the leader is killed too.
+    // Restart the killed follower, then kill the current leader. The two remaining hosts must still serve all three
+    // items.
     cluster.start_host(third).await;
     let (present, present_term) = cluster.leader("lab").await;
     assert!(present_term >= second_term);

@@ -112,7 +112,7 @@ impl EphemeralStream {
         next.expect("the stream goes on").expect("the stream goes on").body.expect("an element")
     }
 
-    /// Reads the bodies of `count` messages, across any number of elements.
+    /// Reads stream responses until `count` messages have arrived, and returns the message bodies.
     async fn bodies(&mut self, count: usize) -> Vec<String> {
         let mut bodies = Vec::new();
         while bodies.len() < count {
@@ -154,7 +154,8 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 
     ada.ask(6, Asked::SendEphemeral(ephemeral(&["dan"], "to nobody")));
     assert_eq!(ada.refused(6).await, ErrorReason::ParticipantNotFound);
-    // Ada must not receive her own messages. To check this, Bob sends one, which must be the next that she receives.
+    // Check that Ada did not receive her own messages: Bob sends her a message, and it must be the first one waiting on
+    // her stream.
     bob.ask(3, Asked::SendEphemeral(ephemeral(&["ada"], "hello")));
     assert_eq!(bob.read_send_ephemeral_reply(3).await.receiver_count, 1);
     assert_eq!(ada.heard().await, ("bob".into(), "hello".into(), vec!["ada".into()]));

@@ -19,7 +19,7 @@ use crate::cluster::{Cluster, ONE_HOST, PATIENCE, THREE_HOSTS};
 
 const LAB: &str = "rooms/lab";
 const LEASE: Duration = Duration::from_secs(60);
-/// The granularity of lease renewals, by which a lease may run longer than requested.
+/// Granularity of lease renewals. A lease may last up to this much longer than requested.
 const MOMENT: Duration = Duration::from_millis(100);
 
 pub fn attach_request(participant: &str) -> v1::AttachParticipantRequest {
@@ -78,8 +78,9 @@ impl Caller {
         listed.expect("a list").into_inner().participants.iter().map(short).collect()
     }
 
-    /// Starts a watcher and reads until it has seen exactly the `present` participants. The initial snapshot may not be
-    /// enough: a participant that attached very recently arrives in a later event.
+    /// Opens a `WatchParticipants` stream and reads until the stream has reported exactly the participants in
+    /// `present`. A participant that attached very recently may be missing from the initial snapshot and arrive in a
+    /// later event.
     async fn watch(&self, present: &[&str]) -> Watcher {
         let request = v1::WatchParticipantsRequest { parent: LAB.into() };
         let stream = self.participants().watch_participants(self.request(request)).await.expect("a stream");
@@ -105,7 +106,8 @@ struct Watcher {
     stream: Streaming<v1::WatchParticipantsResponse>,
     /// Changes received but not yet consumed, newest first.
     changes: Vec<v1::ParticipantChange>,
-    /// Uids in the snapshot, for which a duplicate `Attached` event may arrive.
+    /// Uids of the participants in the initial snapshot. The stream may still send a redundant `Attached` event for
+    /// each of them.
     known: BTreeSet<String>,
 }
 
@@ -229,7 +231,8 @@ async fn participant_name_in_use_is_refused_unless_replace_is_set() {
     assert_ne!(after.uid, before.uid);
     assert_eq!(watcher.told().await, (Change::Detached, "ada".into()));
     assert_eq!(watcher.told().await, (Change::Attached, "ada".into()));
-    // Ending the session that lost the name does not remove the new participant.
+    // Close the old session, whose participant was replaced. The new participant with the same name must stay in the
+    // room.
     let mut rest = crashed.close();
     assert_eq!(rest.message().await.unwrap(), None);
     assert_eq!(ada.present().await, ["ada"]);
@@ -287,7 +290,8 @@ async fn new_leader_has_no_participants_until_sessions_reattach() {
     let (ada, stream) = resumed;
     let mut stream = stream.unwrap();
     assert!(ada.present().await.is_empty());
-    // Re-attach as a gateway does, with an unnumbered frame that gets no reply.
+    // Attach the participant again, as a gateway does after it resumes a session. The frame has sequence number 0, so
+    // the host sends no reply.
     stream.ask(0, attach(""));
     stream.pong().await;
     assert_eq!(ada.present().await, ["ada"]);

@@ -151,12 +151,13 @@ impl Caller {
         Ok(self.queues().list_items(self.request(request)).await?.into_inner())
     }
 
-    /// Opens a delivery stream and reads the deliveries that the consumer already held.
+    /// Opens a `ConsumeItems` stream. Reads the stream's first responses, which repeat the deliveries that the consumer
+    /// has not acked yet.
     async fn consume(&self, request: v1::ConsumeItemsRequest) -> Result<Consuming, Status> {
         Consuming::begin(self.queues().consume_items(self.request(request)).await?.into_inner()).await
     }
 
-    /// Sends the request in a session frame as a unary call instead.
+    /// Takes the request out of a session frame's body and sends it as a unary call.
     async fn unary(&self, asked: Asked) -> Result<(), Status> {
         let mut queues = self.queues();
         match asked {
@@ -179,7 +180,7 @@ impl Caller {
     }
 }
 
-/// A delivery stream that has reached its `Live` marker.
+/// A `ConsumeItems` stream that has resent the consumer's earlier deliveries and now carries only new ones.
 struct Consuming {
     stream: Streaming<v1::ConsumeItemsResponse>,
     /// Deliveries that the consumer already held when the stream began.

@@ -57,8 +57,8 @@ async fn a_host_that_lost_its_store_is_not_ready_until_its_replicas_are_rebuilt(
     for host in 0..3 {
         becomes_ready(&cluster, host).await;
     }
-    // With host 1 killed and host 0's store lost, only host 2 is intact. That is not a majority, so host 0 cannot be
-    // rebuilt until host 1 is back.
+    // Kill host 1 and discard host 0's store, so that only host 2 is intact. Rebuilding host 0 needs a majority of
+    // intact hosts, and must therefore wait until host 1 is back.
     cluster.kill(1).await;
     cluster.lose_store(0).await;
     cluster.start_host(0).await;

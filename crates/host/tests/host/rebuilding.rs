@@ -73,8 +73,8 @@ async fn write(callers: Vec<Caller>, acknowledged: Arc<AtomicU64>, stop: Cancell
     }
 }
 
-/// Waits until every group's leader has the voters that the table lists, and the host uses store number `store`.
-/// Returns the table.
+/// Waits until `host` is rebuilt, and returns the cluster table. The host must use store number `store`, and each Raft
+/// group must have exactly the voters that the cluster table lists.
 async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable> {
     let looks = async {
         loop {
@@ -114,7 +114,7 @@ fn replica(status: &GetHostStatusResponse, group: GroupId) -> Option<&ShardStatu
     }
 }
 
-/// Asserts that the queue holds each acknowledged write exactly once.
+/// Asserts that the queue's size equals `written`, the number of acknowledged sends.
 async fn holds(cluster: &Cluster, written: u64) {
     let (_, queue) = cluster.retry_on_current_leader("lab", "ada", async |ada| ada.queue(JOBS).await).await;
     assert_eq!(queue.expect("the queue is there").size, written);
@@ -142,7 +142,7 @@ async fn lost_replicas_are_rebuilt_under_new_ids_while_the_others_serve() {
     }
     writer.wait_for_more_writes(20).await;
 
-    // From here on, every commit needs the rebuilt replicas.
+    // Kill another host, so that no write can commit without the rebuilt replicas.
     cluster.kill((lost + 1) % 3).await;
     writer.wait_for_more_writes(20).await;
     let written = writer.end().await;
@@ -160,8 +160,8 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     rebuilt(&cluster, lost, 2).await;
     writer.wait_for_more_writes(10).await;
 
-    // Restart the rebuilt host: it must reopen the new replicas that it recorded in its store. Then kill another host,
-    // so that these replicas are needed for a majority.
+    // Restart the rebuilt host, which must reopen its new replicas from its store. Then kill a different host, so that
+    // no write can commit without the new replicas.
     cluster.kill(lost).await;
     cluster.start_host(lost).await;
     let table = rebuilt(&cluster, lost, 2).await;

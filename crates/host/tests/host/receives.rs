@@ -24,7 +24,7 @@ async fn with_queue() -> (Cluster, Caller) {
     (cluster, ada)
 }
 
-/// Starts a session with a receive that is waiting for items.
+/// Starts a session, sends `ReceiveItems`, and returns once that request is waiting for an item.
 async fn waiting(caller: &Caller, lease: Duration) -> Stream {
     let mut session = caller.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, LONG, lease));
@@ -97,8 +97,8 @@ async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
     let mut first = waiting(&ada, LONG_LEASE).await;
     let mut second = waiting(&ada, LONG_LEASE).await;
     for item in 1..=20 {
-        // Race a receive that does not wait against the waiting ones, until a waiting one gets the item. Lost races
-        // must not cost `first` its position at the head of the wait list.
+        // Send an item, and try to take it with a non-waiting receive. Repeat until a waiting receiver gets the item
+        // instead. That receiver must be `first`, however many items the non-waiting receive took before.
         ada.send(items(JOBS, &["work"])).await.unwrap();
         if !ada.receive(receive_request(JOBS, NO_WAIT, LONG_LEASE)).await.unwrap().is_empty() {
             continue;
@@ -168,7 +168,8 @@ async fn waiting_receive_does_not_block_later_session_frames() {
     let (_cluster, ada) = with_queue().await;
     let mut session = waiting(&ada, LONG_LEASE).await;
     session.ask(3, send(JOBS, "its own"));
-    // The send's reply and the resulting delivery may arrive in either order.
+    // The send wakes the session's own waiting receive. The replies to the send and to the receive may arrive in either
+    // order.
     let mut replies = [session.next().await.unwrap().reply_to, session.next().await.unwrap().reply_to];
     replies.sort_unstable();
     assert_eq!(replies, [1, 3]);

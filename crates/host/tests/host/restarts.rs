@@ -70,7 +70,7 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     let lease = Duration::from_secs(60);
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, lease)).await.unwrap();
 
-    // Advance past the lease and past the session's ten-minute expiry.
+    // Advance the clock until both the item's lease (one minute) and the session (ten minutes) have expired.
     cluster.clock(0).advance(Duration::from_secs(11 * 60));
     cut_power(&mut cluster).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
@@ -78,8 +78,8 @@ async fn leases_and_sessions_that_expired_during_downtime_end_after_restart() {
     assert_eq!(ids(&again), [(1, 2)]);
     assert_eq!(ada.ack(JOBS, &[id(&taken[0])]).await.unwrap(), [AckResult::Stale]);
 
-    // The session has expired too. Resuming it fails if the client has unanswered frames, and otherwise starts a new
-    // session.
+    // The session also expired while the host was down. Resuming the session fails if the client still waits for
+    // replies. If the client waits for none, the host starts a new session.
     assert_eq!(refusal(ada.resume("lab", session.token(), 1).await), ErrorReason::SessionExpired);
     let hello = Hello { room: "rooms/lab".into(), resume_token: session.token().clone(), ..Default::default() };
     let mut renewed = ada.open(Hello { sent_sequence: 1, unanswered: false, ..hello }).await.unwrap();

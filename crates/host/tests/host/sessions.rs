@@ -89,7 +89,8 @@ async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frame
     assert_eq!(older.end().await, ErrorReason::Superseded);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 2);
 
-    // The session has been used on a newer stream, so the older stream's resume token is no longer valid.
+    // The client has used the session on the stream `newer`, so the resume token from the stream `older` is no longer
+    // valid.
     assert_eq!(refusal(ada.resume("lab", older.token(), 2).await), ErrorReason::Superseded);
     newer.ask(3, send(JOBS, "still here"));
     newer.sent(3).await;
@@ -145,7 +146,7 @@ async fn resume_token_is_valid_only_for_its_room_participant_and_cluster() {
     assert_eq!(refusal(ada.resume("lab", &forged.into(), 1).await), invalid);
     assert_eq!(refusal(ada.resume("lab", &vec![7; 100].into(), 1).await), invalid);
 
-    // None of the refused resumes affected the session.
+    // The original session must still work after the refused attempts to resume it.
     session.ask(2, send(JOBS, "hers too"));
     session.sent(2).await;
 }

@@ -1,4 +1,4 @@
-//! Tests that one wrong wall clock shifts no lease by more than two seconds.
+//! Tests that a wrong wall clock on one host changes the expiry of a lease by at most two seconds.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::cluster::{Cluster, ClusterConfig, THREE_HOSTS};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 const TWO_HOURS: Duration = Duration::from_secs(2 * 60 * 60);
-/// Allowed error: one second for a new leader's clock offset, plus one second for the call.
+/// Allowed error of a measured time: one second for a new leader's clock offset, plus one second for the duration of
+/// the RPC.
 const TOLERANCE_MS: u64 = 1_000 + 1_000;
 const LEASE: Duration = Duration::from_secs(3_600);
 
@@ -19,7 +20,8 @@ fn send_time(delivery: &v1::Delivery) -> Timestamp {
     Timestamp(time.seconds as u64 * 1_000 + time.nanos as u64 / 1_000_000)
 }
 
-/// Sends and leases one item. Returns the error of its send time in milliseconds, and the delivery.
+/// Sends and leases one item. Returns the difference in milliseconds between the item's `send_time` and the true time,
+/// and the delivery.
 async fn stamped(cluster: &Cluster, ada: &Caller) -> (u64, v1::Delivery) {
     let right = cluster.clock(0).right();
     ada.send(items(JOBS, &["work"])).await.unwrap();
@@ -51,7 +53,7 @@ async fn jump_of_the_leaders_wall_clock_does_not_change_lease_expiry() {
     assert!(off <= TOLERANCE_MS, "off by {off} ms");
     let remaining: Duration = after.lease_remaining.expect("a lease").try_into().unwrap();
     assert!(remaining > LEASE - Duration::from_millis(TOLERANCE_MS) && remaining <= LEASE, "{remaining:?}");
-    // The one-hour lease granted before the two-hour jump is still valid.
+    // The one-hour lease that was granted before the wall clock jumped by two hours must still be valid.
     assert_eq!(ada.ack(JOBS, &[id(&before)]).await.unwrap(), [AckResult::Acked]);
 }
 

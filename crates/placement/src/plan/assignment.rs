@@ -1,8 +1,9 @@
-//! Assigns shards to nodes, with a load bound for each node.
+//! Assigns shards to nodes, with a maximum number of shards (the load bound) for each node.
 //!
-//! Greedy assignment can get stuck, because all nodes with spare capacity may already hold the shard.
-//! [`Assignment::place`] then searches for the shortest chain of exchanges that ends at a node with spare capacity (an
-//! augmenting path of a bipartite matching). So it finds a node whenever the bounds allow one.
+//! Greedy assignment can get stuck: every node with spare capacity may already hold the shard that needs another node.
+//! In that case [`Assignment::place`] makes room on a full node by moving other shards. It searches for the shortest
+//! chain of moves that ends at a node with spare capacity (an augmenting path of a bipartite matching). The search
+//! finds a node whenever the load bounds allow one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -12,11 +13,14 @@ pub(super) struct Assignment {
     bound: Vec<usize>,
 }
 
-/// Returns the candidate nodes for a shard, best first. The arguments are the shard's current nodes, the shard, and the
-/// node that the shard would leave, if any.
+/// Callback that returns the candidate nodes for a shard, best first. Its arguments are:
+/// - the nodes that hold the shard now;
+/// - the shard;
+/// - the node that the shard would leave, if any.
 pub(super) type Options<'a> = dyn Fn(&[usize], usize, Option<usize>) -> Vec<usize> + 'a;
 
-/// One move in a chain of exchanges: `shard` would leave node `given_up` for the node that the search has reached.
+/// One move of a replica: `shard` would leave the node `given_up`. The destination node is this step's key in the
+/// search's `reached` map.
 struct Step {
     shard: usize,
     given_up: Option<usize>,
@@ -48,12 +52,13 @@ impl Assignment {
         self.shards
     }
 
-    /// Adds one node to the shard, moving other shards if necessary. Returns false if that is impossible.
+    /// Assigns the shard to one more node, moving other shards between nodes to make room if necessary. Returns false
+    /// if no node can take the shard.
     pub(super) fn place(&mut self, shard: usize, options: &Options<'_>) -> bool {
         let mut reached: BTreeMap<usize, Step> = BTreeMap::new();
         let mut open = VecDeque::new();
-        // Move each shard at most once in a chain of exchanges. Two moves of one shard might each be valid alone but
-        // not together.
+        // Move each shard at most once per search. `options` checks one move at a time, so two moves of one shard could
+        // together break a constraint.
         let mut exchanged = BTreeSet::from([shard]);
         let reach = |reached: &mut BTreeMap<usize, Step>, open: &mut VecDeque<usize>, shard: usize, given_up| {
             for node in options(&self.shards[shard], shard, given_up) {
@@ -78,7 +83,8 @@ impl Assignment {
         false
     }
 
-    /// Applies the chain of moves, from the node with spare capacity back to the shard that needed a node.
+    /// Performs the replica moves that the search found. Starts with the move to the node `with_room`, which has spare
+    /// capacity. Each move frees capacity for the next, and the last step gives the original shard its new node.
     fn exchange(&mut self, with_room: usize, mut reached: BTreeMap<usize, Step>) {
         self.load[with_room] += 1;
         let mut taken = with_room;

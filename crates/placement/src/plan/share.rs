@@ -1,13 +1,15 @@
 //! Computes each node's fair share and its load bound.
 
-/// A node's load bound as a percentage of its fair share. The slack lets replicas stay where they are.
+/// Maximum load of a node, as a percentage of its fair share. The extra 15% lets a slightly overloaded node keep its
+/// replicas.
 const BOUND_PERCENT: usize = 115;
 
-/// Returns each node's load bound for distributing `wanted` items, with no node holding more than `most`.
+/// Returns the maximum load of each node when `wanted` replicas or leaderships are distributed. No node may hold more
+/// than `most`.
 ///
-/// Fair shares are proportional to weight. A node whose share exceeds `most` gets `most`, and the others divide the
-/// excess. The bound is 1.15 times the share, rounded up. The bounds add up to at least `wanted` whenever that is
-/// possible.
+/// A node's fair share is proportional to its weight. A node whose fair share exceeds `most` gets `most`, and the other
+/// nodes divide the excess. A node's maximum load is 1.15 times its fair share, rounded up. The maximum loads add up to
+/// at least `wanted`, unless `most` makes that impossible.
 pub(super) fn bounds(weights: &[usize], wanted: usize, most: usize) -> Vec<usize> {
     let mut bounds: Vec<usize> = vec![0; weights.len()];
     let (mut left, mut sharing) = (wanted, weights.iter().sum::<usize>());
@@ -39,8 +41,8 @@ mod tests {
 
     #[test]
     fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
-        // The heavy node is capped at 100 of the 300 replicas. The other three share 200, and each one's bound is 1.15
-        // times its share.
+        // The node of weight 10 is capped at 100 of the 300 replicas. The other three nodes share 200 replicas, so each
+        // may hold 200 / 3 * 1.15, rounded up to 77.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);
     }
 

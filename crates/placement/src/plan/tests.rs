@@ -53,7 +53,7 @@ fn cluster() -> impl Strategy<Value = PlanInput> {
                 weight,
                 state: NodeState::Up,
             };
-            // A node is listed once.
+            // Remove generated nodes with duplicate ids, because the planner's input must list each node once.
             let nodes: BTreeMap<u8, _> = nodes.into_iter().map(|spec| (spec.0, node(spec))).collect();
             let nodes = nodes.into_values().collect();
             PlanInput { nodes, shard_count: 1 << shards, replication, current: Vec::new() }
@@ -116,7 +116,7 @@ proptest! {
         prop_assert!(leader_loads(&plan).values().all(|load| *load <= bound));
     }
 
-    /// A new node takes at most its fair share, and replicas move between old nodes only to make that possible.
+    /// When a node is added, the number of replicas that move is at most the new node's fair share.
     #[test]
     fn adding_a_node_moves_at_most_its_fair_share(count in 3..12_u8) {
         let nodes: Vec<_> = (0..=count).map(|number| up(number, "")).collect();
@@ -151,8 +151,8 @@ fn three_zones_hold_one_replica_each() {
 
 #[test]
 fn load_bound_takes_priority_over_zone_spread() {
-    // Node 0 is alone in its zone. Spreading every shard over both zones would put a replica of every shard on node 0,
-    // which exceeds its load bound.
+    // Node 0 is alone in its zone. To spread every shard over both zones, node 0 would need a replica of every shard.
+    // That many replicas would exceed the load limit of node 0.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();
     let input = PlanInput { replication: 2, ..input(nodes, 128) };
     let plan = planned(&input);

@@ -1,5 +1,6 @@
-//! Rewrites a client's requests so that a gateway can replay them on a new stream. It edits the client's original
-//! bytes, replacing only the sequence, revision or credit, so fields of later versions are preserved.
+//! Rewrites a client's requests so that a gateway can replay them on a new stream to a host. The functions change only
+//! the sequence number, the revision or the flow-control credit. They copy all other bytes unchanged, which preserves
+//! fields that this version does not know.
 
 use bytes::Bytes;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
@@ -10,8 +11,8 @@ use crate::wire::{Fields, Malformed};
 /// Field number of `ClientFrame.sequence`.
 const SEQUENCE: u32 = 1;
 
-/// Returns a client's frame with its sequence number set to 0, so that a gateway can replay it. The host replies to a
-/// frame with sequence 0 only if the frame fails.
+/// Returns a copy of a client's frame with the sequence number set to 0, for a gateway to replay. The host replies to a
+/// frame with sequence number 0 only if the request fails.
 pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut again = Vec::with_capacity(frame.len());
     let mut fields = Fields::of(frame);
@@ -41,7 +42,8 @@ pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malform
 const CREDIT_EVENTS: u32 = 1;
 const CREDIT: u32 = 9;
 
-/// Returns a client's `Subscribe` frame with its `credit` field increased by the `events` value of a `Credit` message.
+/// Returns a copy of a client's `Subscribe` frame with more flow-control credit. `credit` is an encoded `Credit`
+/// message, whose `events` value is added to `Subscribe.credit`.
 pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let number = |message: &[u8], wanted: u32| -> Result<u64, Malformed> {
@@ -55,10 +57,10 @@ pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
         }
         Ok(number)
     };
-    // `Subscribe.credit` is a 32-bit field, so cap the sum. The cap loses nothing, because a consumer's window is far
-    // smaller.
+    // Cap the sum at `u32::MAX`, because `Subscribe.credit` is a 32-bit field. The cap is harmless, because a consumer
+    // may hold far fewer deliveries than that.
     let events = number(subscribe, CREDIT)?.saturating_add(number(credit, CREDIT_EVENTS)?).min(u32::MAX.into());
-    // Replace the old credit field instead of appending, so that repeated credits do not grow the frame.
+    // Replace the old `credit` field instead of appending a new one, so that the frame does not grow with every call.
     let mut changed = Vec::with_capacity(subscribe.len() + key_len(CREDIT) + encoded_len_varint(events));
     let mut fields = Fields::of(subscribe);
     let mut from = 0;

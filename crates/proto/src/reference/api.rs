@@ -44,7 +44,7 @@ fn render_call(call: &Call) -> String {
     format!("\n### {}\n\n{}\n\nTakes {request}, returns {response}.\n{}\n", call.name, call.comment, rules(call))
 }
 
-/// Returns a sentence with the method's options.
+/// Returns a sentence that lists the method's proto options, such as its kind and its scope.
 fn rules(call: &Call) -> String {
     let method = METHODS.iter().find(|method| method.name == call.name).expect("rules of each method");
     let mut rules = vec![format!("`{}`", method.kind.as_str_name()), format!("`{}`", method.scope.as_str_name())];

@@ -1,7 +1,8 @@
 //! Generates `docs/errors.md`: every error reason with its code, meaning and remedy.
 //!
-//! A reason's comment has the form "Meaning. CODE; metadata: keys. Advice.", where metadata and advice are optional.
-//! This file decides, for each reason, whether a request may be retried.
+//! Each reason's comment in `error_reason.proto` has the form "Meaning. CODE; metadata: keys. Advice.". The metadata
+//! and the advice are optional. The text on whether a request may be retried comes from this file, not from the proto
+//! comments.
 
 use super::{head, row};
 use crate::v1::ErrorReason;
@@ -106,7 +107,8 @@ fn repeat(reason: ErrorReason) -> &'static str {
     }
 }
 
-/// Returns the remedy for a reason whose comment gives none; empty for the other reasons.
+/// Returns the advice for an error reason whose comment in `error_reason.proto` has none. Returns an empty string if
+/// the comment has advice.
 fn remedy(reason: ErrorReason) -> &'static str {
     match reason {
         ErrorReason::FieldInvalid | ErrorReason::NameInvalid | ErrorReason::UpdateInvalid => {

@@ -1,5 +1,5 @@
-//! Generates `docs/limits.md`: every constant of `conclave_types::limits`, the component that enforces it, and what
-//! happens when it is exceeded.
+//! Generates `docs/limits.md`. For each constant of `conclave_types::limits`, the page names the component that
+//! enforces the limit and the effect of exceeding the limit.
 
 use std::ops::RangeInclusive;
 
@@ -20,7 +20,7 @@ A request that exceeds a limit gets the [error](errors.md) named here. For size 
 A limit without a default is the same for all clients.
 ";
 
-/// One line of a table.
+/// One row of a table in `docs/limits.md`.
 struct Limit {
     what: &'static str,
     /// Names of the constants that define the limit, separated by spaces.
@@ -52,7 +52,7 @@ impl Limit {
         Limit { beyond: reason(with), ..self }
     }
 
-    /// Describes the effect of exceeding a limit that causes no error.
+    /// Sets the text that says what happens beyond the limit. Used for limits that return no error.
     fn then(self, happens: &str) -> Limit {
         Limit { beyond: happens.to_owned(), ..self }
     }

@@ -76,7 +76,7 @@ pub enum Holds {
 pub enum Kind {
     /// A scalar type such as `string` or `uint64`.
     Scalar(&'static str),
-    /// A message or enum of the package.
+    /// A message or enum that is declared in `conclave.v1`.
     Own(String),
     /// A message of another package, by its full name.
     Foreign(String),
@@ -208,7 +208,8 @@ fn local_name(full: &str) -> Option<&str> {
     full.strip_prefix('.')?.strip_prefix(PACKAGE)?.strip_prefix('.')
 }
 
-/// The comments of one file, keyed by the location path of their element and each joined into one line.
+/// The comments of one proto file, each joined into one line. The key is the `SourceCodeInfo` path of the commented
+/// element.
 struct Comments(BTreeMap<Vec<i32>, String>);
 
 impl Comments {

@@ -93,7 +93,8 @@ impl ApiError {
             .with("revision", revision)
     }
 
-    /// The room keeps only the changes of its state after the revision `kept_after`.
+    /// Error for a revision in `field` that is too old. The room keeps only the state changes after the revision
+    /// `kept_after`.
     pub fn revision_too_old(field: &str, kept_after: u64) -> Self {
         let message =
             format!("{field} is too old: the room keeps only the changes after revision {kept_after}; read again");
@@ -208,8 +209,8 @@ impl ApiError {
         error.with("method", name).with("feature_level", level).with("old_hosts", old_hosts)
     }
 
-    /// Error for a bug in `what`. The bug is logged here, with the trace id if the call is traced; the client is only
-    /// referred to the logs.
+    /// Error for a bug in `what`. This function logs the bug, with the trace id if the call is traced. The error
+    /// message only tells the client to look at the server logs.
     pub fn internal(what: &str) -> Self {
         tracing::error!(what, "a call ends with INTERNAL");
         ApiError::new(

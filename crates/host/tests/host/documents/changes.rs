@@ -1,4 +1,5 @@
-//! Tests server-side edits (`EditText`, `PatchDocument`): one update each, concurrency with Yjs editors, and refusals.
+//! Tests the server-side edits `EditText` and `PatchDocument`. Each edit must produce one Yjs update that merges with
+//! concurrent changes of Yjs editors. Invalid edits must be refused.
 
 use conclave_proto::status::metadata_of;
 use conclave_types::limits::MAX_UPDATE_BYTES;
@@ -135,8 +136,8 @@ async fn read_only_token_cannot_edit_or_patch_a_document() {
     assert_eq!(ada.json().await, r#"{"text":"text"}"#);
 }
 
-/// Encodes an update by Yjs client 1 that nests the document one level deeper. It inserts a map under the key `answer`
-/// of the previous map, and a word under the new map's key `says`.
+/// Encodes an update by Yjs client 1 that nests the document one level deeper. The update inserts a new map under the
+/// key `answer` of the innermost map. The new map holds one word under the key `says`.
 fn reply(number: u64) -> Vec<u8> {
     let clock = |clock: u64| if clock < 128 { vec![clock as u8] } else { vec![clock as u8 | 0x80, (clock >> 7) as u8] };
     let inside = |parent: u64| [&[0, 1][..], &clock(parent)].concat();

@@ -11,7 +11,7 @@ use super::{NOTES, TEXT, clocks, replica};
 use crate::calls::Caller;
 use crate::cluster::{Cluster, THREE_HOSTS, eventually};
 
-/// Read access to a host's current tables.
+/// Adapter that reads a host's replicated state directly from its storage engine.
 struct Tables<'a>(&'a MemoryEngine);
 
 impl TableReads for Tables<'_> {
@@ -27,7 +27,7 @@ impl TableReads for Tables<'_> {
 
 const NUMBER: DocumentNumber = DocumentNumber(1);
 
-/// Inspects how each host stores the first document of a room.
+/// Reads the stored records of a room's first document directly from each host's storage engine.
 struct Held<'a> {
     cluster: &'a Cluster,
     group: GroupId,
@@ -39,7 +39,7 @@ impl Held<'_> {
         read::local_header(&Tables(self.cluster.engine(host)), self.group, self.room, NUMBER).expect("readable")
     }
 
-    /// True if the host still stores the document's base or any of its updates.
+    /// True if the host still stores any content of the document, either compacted or as separate updates.
     fn stores_document_data(&self, host: usize) -> bool {
         let tables = Tables(self.cluster.engine(host));
         let updates = read::document_updates(&tables, self.group, self.room, NUMBER, Revision(0), 1, usize::MAX);
@@ -93,7 +93,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     ada.sync_replica(NOTES, &mut present).await;
     assert_same(&present, &author, "by the newest vector");
 
-    // The next leader serves from the base that it compacted itself.
+    // Kill the leader. The new leader must serve the same text from its own compacted copy of the document.
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
@@ -125,7 +125,8 @@ async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state(
     assert!(since_the_beginning.states > 0);
     assert_same(&reader, &author, "by a cursor from before what is kept");
 
-    // A reader that resumes after the deletion receives only the one later update, not the full state.
+    // `newest` is the revision of the text deletion above. A reader that resumes after `newest` receives only the
+    // insertion of "end", not the full document.
     let mut since_the_deletion = ada.open_document(after(newest)).await.unwrap();
     since_the_deletion.until_live(&mut replica(5)).await;
     assert_eq!((since_the_deletion.states, since_the_deletion.updates), (0, 1));

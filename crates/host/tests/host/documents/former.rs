@@ -8,8 +8,8 @@ use super::*;
 use crate::cluster::eventually;
 
 const ELSEWHERE: &str = "rooms/lab/documents/notes/elsewhere";
-/// Yjs client id of an editor. It is large, because the room ignores ids below 1,000 when it checks for copies of
-/// deleted documents.
+/// Yjs client id of an editor. A room recognises copies of deleted documents by their Yjs client ids, but ignores ids
+/// below 1,000.
 const EDITOR: u64 = 7_000;
 
 /// Calls [`lab`], then waits for the feature level at which rooms remember deleted and renamed documents.
@@ -80,8 +80,8 @@ async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
     ada.create_room("lab").await.unwrap();
     ada.append_text(NOTES, "new").await;
     assert!(!have_common_client(&copy, &ada.read_document(NOTES).await));
-    // The deleted room is removed in the background, and only then are its documents recorded as deleted. Poll until
-    // the old copy is refused.
+    // A background task removes the deleted room's data. The host recognises a copy of one of that room's documents
+    // only after the removal. So poll until the host refuses the old copy.
     let refused = async {
         while ada.open_with_copy(NOTES, &copy).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -128,8 +128,9 @@ async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
     assert_eq!(refusal(ada.resume_document(NOTES, cursor).await), ErrorReason::DocumentNotFound);
     assert!(ada.resume_document(NOTES, first).await.is_ok());
 
-    // Move the first document back to the path. The cursor that was taken on it is valid again. The cursor of the
-    // second document is refused, although the first document already existed at that revision.
+    // Move the first document back to its original path. A client can again resume from `cursor`, a revision at which
+    // the first document had this path. Resuming from `first` must fail: the first document already existed at that
+    // revision, but the second document had the path.
     ada.delete_document(NOTES).await.unwrap();
     ada.rename(ELSEWHERE, NOTES).await.unwrap();
     assert_eq!(refusal(ada.resume_document(NOTES, first).await), ErrorReason::DocumentNotFound);

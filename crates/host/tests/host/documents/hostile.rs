@@ -7,7 +7,8 @@ use crate::calls::refusal;
 
 /// Encodes an update in which client 1 inserts `content` into the root type `text`.
 fn inserting(content: &[u8]) -> Vec<u8> {
-    // One client with one block: an `Any` item with no neighbours, whose parent is a named root type.
+    // Yjs v1 encoding of an update with one client and one item. The item has `Any` content and no left or right
+    // origin. Its parent is the root type whose name follows.
     let mut update = vec![1, 1, 1, 0, 0x08, 1, 4];
     update.extend_from_slice(b"text");
     update.extend_from_slice(content);
@@ -84,7 +85,8 @@ async fn a_mutated_update_is_refused_or_harmless() {
         for flip in [0x01, 0x80, 0xff] {
             let mut mutated = valid.to_vec();
             mutated[at] ^= flip;
-            // Push each mutation to its own document, so that an accepted one does not mask the next.
+            // Push each mutated update to its own document, so that an accepted update cannot affect how the host
+            // checks the next one.
             let document = format!("rooms/lab/documents/mutated/{at}-{flip}");
             let _ = ada.push(&document, mutated).await;
         }

@@ -64,7 +64,7 @@ async fn json_pages_show_one_revision_despite_concurrent_writes_and_reads() {
     assert!(page.json.len() <= 1_024);
     request.page_token = page.next_page_token;
     ada.push(NOTES, author.insert(TEXT, 0, "later ").unwrap()).await.unwrap();
-    // Another reader's request evicts the JSON that the host has cached.
+    // Start a second paged read. The second read evicts the JSON that the host cached for the first read.
     let other = ada.read(first_page(2_048)).await.unwrap();
     let (json, pages) = ada.read_remaining_pages(request, page.json).await;
     assert_eq!((json, pages), (expected, 7));

@@ -120,7 +120,8 @@ async fn restore_merges_with_concurrent_edits() {
     let mut reader = replica(3);
     opened.until_live(&mut reader).await;
 
-    // Both clients type concurrently with the restore, before they receive it.
+    // Both clients edit their local copies before they receive the restore, so their edits are concurrent with the
+    // restore.
     let typed = [one.insert(TEXT, 23, "One.").unwrap(), two.insert(TEXT, 23, "Two.").unwrap()];
     let restored = ada.restore(Target::Version(saved), "r1").await.unwrap();
     for update in typed {
@@ -135,7 +136,8 @@ async fn restore_merges_with_concurrent_edits() {
     let again = ada.restore(Target::Version(saved), "r1").await.unwrap();
     assert_eq!(again, restored, "the same request does nothing more to what was typed since");
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), one.text(TEXT));
-    // Restoring `previous_version` undoes the first restore.
+    // A restore saves the content that it replaces as `previous_version`. Restoring that version undoes the first
+    // restore.
     ada.restore(Target::Version(restored.previous_version), "").await.unwrap();
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), "Nonsense.\nSecond line.\n");
     let same = ada.restore(Target::Version(restored.previous_version), "").await.unwrap();
@@ -186,7 +188,8 @@ async fn document_versions_survive_the_loss_of_the_leader_that_created_them() {
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut author = replica(1);
     let mut saved = Vec::new();
-    // Write enough for several document compactions on each replica, with versions between them.
+    // Write enough text to trigger several document compactions on each replica, and save document versions along the
+    // way.
     for letter in ["a", "b", "c", "d", "e", "f"] {
         for _ in 0..3 {
             ada.push(NOTES, author.insert(TEXT, 0, &letter.repeat(30_000)).unwrap()).await.unwrap();

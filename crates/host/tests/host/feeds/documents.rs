@@ -81,15 +81,16 @@ async fn slow_document_subscriber_converges_to_the_same_text() {
     let mut merging = [Merging::new(), Merging::new()];
     slow.follow(1, 1, &name(PLAN), 0).await;
     quick.follow(1, 1, &name(PLAN), 0).await;
-    // Write more than the host's buffer of recent events and all transport buffers hold. One update is large enough to
-    // be split into parts.
+    // Write more data than fits into the host's buffer of recent events and the transport buffers together. The first
+    // update is so large that the host sends it in parts.
     write(&mut author_stream, &mut author, 1..=1, 400_000).await;
     write(&mut author_stream, &mut author, 2..=300, 30_000).await;
     for (stream, merging) in [&mut quick, &mut slow].into_iter().zip(&mut merging) {
         while !merging.has(&author) {
             match stream.next().await.unwrap().body.unwrap() {
                 Body::EventBatch(batch) => merging.take(batch.events().unwrap()),
-                // No gap marker is expected either: missed updates are read from storage.
+                // A `Gap` frame also fails the test: the host must read from storage the updates that a slow subscriber
+                // missed.
                 other => panic!("{other:?}"),
             }
         }
@@ -126,7 +127,7 @@ async fn room_subscriber_catches_up_from_a_compacted_document_base() {
     }
 }
 
-/// Recreates the first update of the test's author.
+/// Returns the update in which Yjs client 1 inserts "begin" into an empty document.
 fn first_update() -> Bytes {
     Replica::new(YjsClient(1)).insert(TEXT, 0, "begin").unwrap()
 }
@@ -158,7 +159,8 @@ async fn an_open_document_stays_open_when_it_is_renamed_and_ends_when_it_is_dele
     let deleted = loop {
         match own.next().await.unwrap() {
             v1::ServerFrame { revision, body: Some(Body::DeleteDocument(_)), .. } => break revision,
-            // The event arrives before the reply with the same revision.
+            // Any frame before the `DeleteDocument` reply must belong to subscription 1, because events precede the
+            // reply that has their revision.
             frame => assert_eq!((frame.reply_to, frame.subscription), (0, 1), "{frame:?}"),
         }
     };

@@ -60,7 +60,8 @@ async fn every_event_comes_before_the_reply_of_its_revision() {
     const POSTS: u64 = 400;
     let others = tokio::spawn(async move { other.post_many(1..=POSTS, 3_500).await });
     for sequence in 3..3 + POSTS {
-        // Make every eighth frame a read. Its reply can have the revision of a write that was applied just before.
+        // Make every eighth frame a read. A read creates no revision, so its reply can have the same revision as the
+        // latest write.
         own.ask(sequence, if sequence % 8 == 0 { get_room() } else { post("mine") });
     }
     let (mut seen, mut replies) = ([BTreeSet::new(), BTreeSet::new()], Vec::new());
@@ -95,7 +96,8 @@ async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
     // Post more data than the connection can buffer, but less than the host's in-memory buffer of recent events holds.
     let others = other.post_many(1..=900, 3_500).await;
     own.ask(2, post("mine"));
-    // The subscriber reads nothing yet. First use another session to wait until the subscriber's post is applied.
+    // Do not read from the subscriber's session `own` yet. Use a separate session to wait until the host has applied
+    // the message that `own` posted.
     let mut reader = ada.begin("lab").await.unwrap();
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.is_empty() {
         reader.events_until(1, others.last().unwrap() + 1).await;
@@ -114,7 +116,8 @@ async fn reply_to_a_retried_frame_waits_for_resumed_subscriptions() {
     let revision = own.posted(1).await;
     let later = other.post_many(901..=910, 10).await;
 
-    // Resume and resend, as a gateway does after it lost the host and the reply.
+    // Resume the session and resend the post. A gateway does the same when its connection to the host breaks before the
+    // reply arrives.
     let mut resumed = ada.resume("lab", own.token(), 1).await.unwrap();
     resumed.ask_for_subscription(0, 1, subscribe(LOG, others[0]));
     resumed.ask_for_subscription(0, 2, subscribe(LAB, others[0]));
@@ -160,14 +163,15 @@ async fn slow_client_gets_resumed_subscription_events_before_its_reply() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
-    // Post more than the session's outgoing queue of event frames holds. The replies below must then wait until the
-    // client reads.
+    // Post more messages than the host queues for sending to one session. The replies to the frames below must then
+    // wait until the client reads the earlier events.
     let others = other.post_many(1..=900, 3_500).await;
     session.ask_for_subscription(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
     session.ask(3, post("mine too"));
-    // This session reads nothing yet. First use another session to wait until both of its posts are applied.
+    // Do not read from `session` yet. Use a separate session to wait until the host has applied both messages that
+    // `session` posted.
     let mut reader = ada.begin("lab").await.unwrap();
     let upto = others.last().unwrap() + 2;
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.len() < 2 {
@@ -215,7 +219,8 @@ async fn invalid_subscription_is_refused_and_its_number_stays_free() {
     session.ask_for_subscription(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
-    // Sequence number 0 marks a subscription that a gateway resumes. The host responds to it only if it fails.
+    // Sequence number 0 marks a `Subscribe` that a gateway replays. The host sends a reply to a replayed `Subscribe`
+    // only if it fails.
     session.ask_for_subscription(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
     session.ask_for_subscription(0, 2, subscribe(LOG, 0));

@@ -17,7 +17,7 @@ use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
 const STEPS: u64 = 400;
 
-/// Documents of the room as their author sees them.
+/// A simulated client that changes the room at random and keeps a Yjs replica of each document.
 #[derive(Default)]
 struct Author {
     documents: BTreeMap<String, Replica>,
@@ -64,15 +64,15 @@ pub fn name(path: &str) -> String {
     format!("{LAB}/documents/{path}")
 }
 
-/// Reduces live events to what a later reader gets from storage: only the latest state of each queue, and no updates of
-/// deleted documents.
+/// Converts the events that a live subscriber received into the events that a later subscriber reads from storage.
+/// Storage has only the latest state of each queue, and no updates of deleted documents.
 fn expected_stored_events(events: &[v1::Event]) -> Vec<v1::Event> {
     let mut history: Vec<v1::Event> = Vec::new();
     for event in events {
         match &event.kind {
             Some(Kind::QueueChange(_)) => {
                 history.retain(|earlier| !matches!(earlier.kind, Some(Kind::QueueChange(_))));
-                // Storage keeps a queue's sizes, but not the participant or time of the change.
+                // A queue event that is read from storage has the queue's sizes, but no participant and no time.
                 history.push(v1::Event { revision: event.revision, kind: event.kind.clone(), ..Default::default() });
             }
             Some(Kind::ParticipantSnapshot(_)) => {}
@@ -91,7 +91,8 @@ fn expected_stored_events(events: &[v1::Event]) -> Vec<v1::Event> {
             }
         }
     }
-    // Remove the updates of deleted documents. Their paths identify them, because this test never reuses a path.
+    // Remove the updates of deleted documents. Matching by path is safe, because this test never uses one path for two
+    // documents.
     history.retain(|event| match &event.kind {
         Some(Kind::DocumentUpdate(update)) => !gone.contains(&update.document),
         _ => true,

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use super::{LAB, LOG, revisions};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
-/// More messages than the host's buffer of recent events and all transport buffers can hold.
+/// Number of messages that overflows both the host's buffer of recent events and the transport buffers.
 const MANY: u64 = 12_000;
 const BODY_BYTES: usize = 1 << 10;
 
@@ -94,7 +94,7 @@ async fn messages_removed_by_retention_are_reported_as_a_gap() {
     }
     assert_eq!(kept, posted[40..]);
 
-    // Subscribers of the whole room get the gap marker too.
+    // A subscriber of the whole room must also get a `Gap` frame for the expired messages.
     let mut reader = ada.begin("lab").await.unwrap();
     reader.ask_for_subscription(1, 1, super::subscribe(LAB, posted[4]));
     let frames = [reader.next().await.unwrap(), reader.next().await.unwrap()];

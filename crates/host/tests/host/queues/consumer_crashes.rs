@@ -23,7 +23,7 @@ async fn queue_with_max_attempts(max_attempts: u32) -> (Cluster, Caller) {
 }
 
 impl Caller {
-    /// Makes a request with a stream name, as a gateway does.
+    /// Builds a request whose `STREAM_HEADER` is `stream`. A gateway sets this header to identify a client's stream.
     fn request_with_stream_name<T>(&self, stream: &str, message: T) -> tonic::Request<T> {
         let mut request = self.request(message);
         request.metadata_mut().insert(STREAM_HEADER, stream.parse().unwrap());
@@ -35,15 +35,15 @@ impl Caller {
         Consuming::begin(self.queues().consume_items(request).await.unwrap().into_inner()).await.unwrap()
     }
 
-    /// Simulates a worker crash that its gateway reports.
+    /// Simulates a worker crash: drops the worker's stream and reports the disconnect to the host, as a gateway does.
     async fn crash(&self, stream: &str, consuming: Consuming) {
         drop(consuming);
         let request = ReportDisconnectRequest { parent: JOBS.into(), consumer: WORKER.into() };
         self.consumers().report_disconnect(self.request_with_stream_name(stream, request)).await.unwrap();
     }
 
-    /// Restarts a worker after each crash until the queue is empty. Returns the processed bodies in order, and the
-    /// number of crashes that each poison item caused.
+    /// Runs a worker until the queue is empty, and restarts the worker after each crash. Returns the bodies of the
+    /// processed items in order, and the number of crashes that each poison item caused.
     async fn process_queue_until_empty(&self, window: u32) -> (Vec<String>, BTreeMap<String, u32>) {
         let (mut done, mut crashes) = (Vec::new(), BTreeMap::new());
         for start in 0..100 {
@@ -111,8 +111,8 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
     let (mut done, crashes) = ada.process_queue_until_empty(10).await;
     done.sort_by_key(|body| body.parse::<u32>().unwrap());
     assert_eq!(done, ["1", "2", "4", "5", "6", "7", "9", "10"]);
-    // Item 3 crashes the worker twice. The first crash does not count against it, because the worker held several items
-    // and any of them could have been the cause.
+    // Item 3 crashes the worker twice. The first crash is not counted as a failed attempt of item 3, because the worker
+    // held several items and any of them could have been the cause.
     assert_eq!(crashes, BTreeMap::from([("deadly 3".to_owned(), 2), ("deadly 8".to_owned(), 1)]));
     let dead: Vec<_> = ada.dead().await.into_iter().map(|(body, _)| body).collect();
     assert_eq!(dead, ["deadly 3", "deadly 8"]);
@@ -210,8 +210,8 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
     let take = v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request(JOBS, LONG, SHORT_LEASE) };
     let lease = async {
         ada.until_waiting(1).await;
-        // Once both leases have expired, the items count as suspects for 20 seconds. Time out before that, so that the
-        // item must be delivered while it is still a suspect.
+        // When both leases expire, the host suspects both items of having crashed their consumer. The suspicion lasts
+        // 20 seconds. The shorter timeout here ensures that the item is delivered while it is still suspected.
         timeout(Duration::from_secs(10), ada.receive(receive_request(JOBS, LONG, LONG_LEASE))).await
     };
     tokio::select! {
@@ -224,14 +224,14 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
 async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt() {
     let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    // Use long leases, so that all three expire within half a lease length of each other. The host then counts them as
-    // one crash.
+    // The host counts leases that expire within half a lease duration of each other as one crash. Use a long lease, so
+    // that all three expiries fall within that interval.
     let lease = 3 * SHORT_LEASE;
     for thread in 1..=3 {
         let taken = ada.receive(by(WORKER, receive_request(JOBS, NO_WAIT, lease))).await.unwrap();
         assert_eq!(ids(&taken), [(thread, 1)]);
     }
-    // The worker restarts. Its threads receive the items one at a time.
+    // Simulate the restarted worker: three threads each receive and ack one item.
     let next = async || {
         let receive = ada.receive(by(WORKER, receive_request(JOBS, LONG, LONG_LEASE)));
         let taken = timeout(PATIENCE, receive).await.expect("an item in time").unwrap();

@@ -93,7 +93,7 @@ async fn a_consumer_never_holds_more_than_its_window() {
         held.extend(next);
         let leased = ada.queue(JOBS).await.unwrap().leased_count;
         assert!(held.len() <= WINDOW && leased <= WINDOW as u64, "{} came, {leased} are leased", held.len());
-        // Ack only half of the deliveries, so that the window keeps filling up.
+        // Ack only half of the held deliveries, so that the consumer keeps reaching its limit of unacked deliveries.
         let settled: Vec<_> = held.drain(..held.len().div_ceil(2)).collect();
         ada.ack_all(&settled).await;
     }
@@ -124,7 +124,7 @@ async fn credit_widens_the_window_of_a_subscription() {
     session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert_eq!(ids(&session.delivered(3, 2).await), [(2, 1), (3, 1)]);
     session.settle(4, JOBS).await;
-    // Credit for another subscription number, or for number 0, does not affect this subscription.
+    // `Credit` frames for subscription 4 or 0 must not let subscription 3 receive more items.
     session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 9 }));
     session.ask_for_subscription(0, 0, Asked::Credit(v1::Credit { events: 9 }));
     session.settle(5, JOBS).await;
@@ -142,8 +142,8 @@ async fn credit_sent_while_the_subscription_opens_is_applied() {
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
-    // Credit is also applied when a gateway resumes a subscription and resends the Subscribe and Credit frames
-    // together.
+    // A gateway that resumes a subscription sends `Subscribe` and `Credit` back to back, with sequence number 0. The
+    // host must apply that `Credit` frame as well.
     session.ask_for_subscription(0, 4, Asked::Subscribe(subscribe("another", 1)));
     session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
@@ -157,7 +157,7 @@ async fn session_can_consume_and_ack_items_that_it_sent_itself() {
     session.begin_consuming(1, 1, subscribe("worker", 1)).await;
     for number in 1..=20 {
         session.ask(2 * number, send(JOBS, "its own"));
-        // The reply and the delivery come in either order.
+        // The reply to the send and the delivery of the sent item may arrive in either order.
         let frames = [session.next().await.unwrap(), session.next().await.unwrap()];
         let [reply, event] = if frames[0].reply_to > 0 {
             frames
@@ -235,7 +235,8 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     let (ada, resumed) =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
-    // Resume the subscription and repeat its earlier flow-control credit, as a gateway does.
+    // Resume the subscription as a gateway does: resend `Subscribe` with the flow-control credit that the client
+    // granted earlier.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
     resumed.ask_for_subscription(0, 1, Asked::Subscribe(asked));
     assert_eq!(ids(&resumed.held(1).await), ids(&of_session));
@@ -260,8 +261,8 @@ async fn closed_streams_deliveries_stay_leased_until_they_expire() {
     assert_eq!(back[0].id.unwrap().attempt, 2);
 }
 
-/// Covers a stream that closes while its lease command still waits behind other writes. The leased item must reach the
-/// consumer's next stream.
+/// A consumer's stream may close while the command that leases an item for it still waits behind other writes. The host
+/// must deliver that item on the consumer's next stream.
 #[tokio::test]
 async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     const ROUNDS: u64 = 20;
@@ -285,8 +286,8 @@ async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     for round in 1..=ROUNDS {
         ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
         drop(consuming);
-        // Reconnect, and check that the item reaches the new stream. Lease expiry cannot hide a delivery that was lost
-        // between the two streams, because leases last longer than the test.
+        // Reconnect, and check that the item reaches the new stream. Leases last longer than this test, so the item
+        // cannot arrive merely because its lease expired.
         consuming = ada.consume(consume("worker", 8)).await.unwrap();
         let mut taken = std::mem::take(&mut consuming.held);
         if taken.is_empty() {
@@ -371,7 +372,7 @@ async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
     idle.take(1).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    // Delete the room while both consumers wait. It does not matter which of them leased which item.
+    // Delete the room while both consumers' streams are open. Both streams must end, whichever items they have leased.
     ada.delete_room("lab").await.unwrap();
     for consuming in [&mut idle, &mut full] {
         let end = loop {
@@ -419,7 +420,8 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
         session.ask_for_subscription(sequence, 1, Asked::Subscribe(asked));
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
-    // A subscription resumed by a gateway gets a response only if it fails.
+    // Sequence number 0 marks a `Subscribe` that a gateway replays. The host answers a replayed `Subscribe` only if it
+    // fails.
     session.ask_for_subscription(0, 1, Asked::Subscribe(missing));
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };

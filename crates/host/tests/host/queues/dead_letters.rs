@@ -109,8 +109,8 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
         assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
-    // Without a destination, a move returns dead letters to their source queue. An ordinary item has no source queue
-    // and is not moved.
+    // `MoveItems` without a destination returns each dead letter to the queue that it came from. An item that was never
+    // dead-lettered stays where it is.
     ada.send(batch(JOBS, vec![item("alive")])).await.unwrap();
     let moved = ada.move_items(JOBS, "").await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (0, 1));
@@ -141,7 +141,8 @@ async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
     assert_eq!(bodies(&waiting.received(3).await), ["poison"]);
 }
 
-/// Lists the leased dead letters as deliveries, so that any caller can settle them.
+/// Lists the leased items of the dead-letter queue. Returns them as `Delivery` values, which any caller can ack or
+/// nack.
 async fn leased_dead_letters(ada: &Caller) -> Vec<v1::Delivery> {
     let state = v1::ItemState::Leased.into();
     let leased = ada.look(v1::ListItemsRequest { parent: DEAD.into(), state, ..Default::default() }).await.unwrap();
@@ -165,8 +166,8 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     assert_eq!(session.refused(1).await, ErrorReason::ScopeMissing);
     assert_eq!(refusal(guest.move_items(JOBS, OTHER).await), ErrorReason::ScopeMissing);
     guest.update_queue(JOBS, v1::QueueSettings { max_attempts: Some(1), ..dead_letters_to("") }).await.unwrap();
-    // The guest may not send to the queue's default dead-letter queue, but items that it nacks too often are still
-    // moved there.
+    // The guest has no permission to send to the default dead-letter queue. The host must still move an item there when
+    // the guest nacks the item too often.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     let taken = guest.receive_one_as("guest").await;
     guest.nack(nack(&taken)).await.unwrap();

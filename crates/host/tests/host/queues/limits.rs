@@ -54,7 +54,8 @@ async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
     let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
-    // Ada starts to wait before Bob. She already holds as many deliveries as she may, so Bob must get the next item.
+    // Ada starts to wait before Bob. Ada already holds the maximum number of deliveries per consumer, so Bob must get
+    // the next item.
     let mut full = waiting(&ada).await;
     let mut free = waiting(&bob).await;
     ada.send(batch(JOBS, vec![item("two"), item("three")])).await.unwrap();
@@ -94,13 +95,14 @@ async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
     assert_eq!(ids(&ada.receive_one_as("another").await), [(5, 1)]);
 }
 
-/// The client of these tests reads messages of 4 MiB, as gRPC clients do by default.
+/// Like a default gRPC client, the test client rejects any response larger than 4 MiB.
 #[tokio::test]
 async fn the_largest_receives_fit_a_default_grpc_client() {
     const RECEIVED_AT_ONCE: usize = 128;
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..default_settings() }).await;
 
-    // Create dead letters with the maximum number and size of failure records.
+    // Create the largest possible dead letters: nack each item 8 times, with a consumer name and a reason of maximum
+    // length.
     ada.send(batch(JOBS, vec![item(&"x".repeat(5 << 10)); RECEIVED_AT_ONCE])).await.unwrap();
     let consumer = "c".repeat(128);
     for _ in 0..8 {
@@ -153,13 +155,13 @@ async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
     ada.ack_all(&of_ada[..1]).await;
     let of_bob = waiting.received(1).await;
     assert_eq!(bodies(&of_bob), ["g2"]);
-    // A nacked item stays first in its group, even during its delay.
+    // A nacked item blocks the later items of its item group, even while it waits for its redelivery delay.
     let later = v1::NackDeliveriesRequest { delay: milliseconds(300), ..nack(&of_bob) };
     bob.nack(later).await.unwrap();
     assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&again), bodies(&again)), (vec![(2, 2)], vec!["g2"]));
-    // A dead-lettered item no longer blocks its group.
+    // Reject "g2", which moves it to the dead-letter queue. The next item of the same item group can then be delivered.
     ada.nack(reject(&again, "no use")).await.unwrap();
     assert_eq!(bodies(&bob.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["g3"]);
 }
@@ -179,7 +181,7 @@ async fn duplicate_message_id_is_skipped_and_reported() {
     let sent = session.sent(1).await;
     assert_eq!((sent.first_item, sent.duplicates), (4, vec![1]));
 
-    // Duplicates are detected even after the original was acked, within the deduplication window.
+    // Within the deduplication window, the queue detects a repeated message id even after the original item was acked.
     let all = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&all), ["m", "n", "plain", "plain"]);
     ada.ack_all(&all).await;

@@ -28,14 +28,14 @@ fn body(item: &v1::QueueItem) -> &str {
     std::str::from_utf8(&item.content.as_ref().expect("an item has content").body).expect("text")
 }
 
-/// Listing needs a snapshot. In the live store, an ack could remove an item after the scan has found it and before its
-/// record is read.
+/// `ListItems` must read from a storage snapshot. Without a snapshot, a concurrent ack could delete an item after the
+/// scan has found the item's key and before the scan has read the item's record.
 #[tokio::test]
 async fn items_are_listed_from_a_snapshot() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
-    // Check that listing scans a snapshot, not the live store. Background tasks also scan the live store and raise the
-    // counter, so retry until one listing leaves it unchanged.
+    // Check that `ListItems` does not increase the count of scans without a snapshot. Background tasks also increase
+    // that count, so retry until the count stays the same during one listing.
     for _ in 0..100 {
         let before = cluster.engine(0).scans_without_snapshot();
         assert_eq!(pages(&ada, ItemState::Ready, 10).await.concat().len(), 1);
@@ -186,7 +186,7 @@ async fn queue_stats_report_age_rates_and_consumers() {
     for _ in 0..25 {
         cluster.clock(0).advance(Duration::from_secs(1));
         let stats = ada.stats(JOBS).await.unwrap();
-        // Take the maximum of each rate, because the operations may span two measurement intervals.
+        // Keep the highest send rate seen, because the rate drops back to zero as the clock advances.
         rates.sent_rate = rates.sent_rate.max(stats.sent_rate);
         rates.oldest_age = stats.oldest_age;
         assert!(stats.delivered_rate <= 0.4 && stats.acked_rate <= 0.2, "{stats:?}");

@@ -26,8 +26,8 @@ fn figures(page: &str, name: &str) -> Vec<u64> {
     marks.iter().map(|mark| figure(mark).unwrap_or_else(|| panic!("no {mark}in {page}")).parse().unwrap()).collect()
 }
 
-/// Waits until the gauges of waiting receivers, full receivers and streams equal `gauges`, and returns that metrics
-/// text.
+/// Polls the metrics until the gauges `receivers_waiting`, `receivers_full` and `delivery_streams` equal `gauges`.
+/// Returns the text of the matching metrics page.
 async fn wait_for_metrics_with_gauges(cluster: &Cluster, shard: usize, gauges: [u64; 3]) -> String {
     let looks = async {
         loop {
@@ -63,7 +63,8 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     // A refused send changes no metric.
     refusal(ada.send(batch("rooms/lab/queues/jobs", Vec::new())).await);
 
-    // The remaining item fills the consumer's window; the other queue stays empty.
+    // Start a consumer that may hold one delivery. It gets the remaining item and then counts as full. Also start a
+    // receive that waits on the empty queue `OTHER`.
     let mut consuming = ada.consume(consume("worker", 1)).await.unwrap();
     assert_eq!(consuming.next().await.len(), 1);
     let waits = ada.clone();

@@ -9,8 +9,8 @@ use crate::cluster::THREE_HOSTS;
 
 const MADE: &str = "rooms/lab/queues/made";
 
-/// Builds one frame of each kind that changes a queue. [`JOBS`] must hold six items, three of them leased to the
-/// session.
+/// Builds one frame for each kind of request that changes a queue. The frames assume that [`JOBS`] holds six items, and
+/// that the session has leased the three items in `taken`.
 fn frames(taken: &[v1::Delivery]) -> Vec<Asked> {
     let one = |at: usize| &taken[at..=at];
     let create = v1::CreateQueueRequest { name: MADE.into(), ..Default::default() };
@@ -86,8 +86,8 @@ fn assert_same_replies(outcomes: &[Body], again: &[Body]) {
     assert_eq!(outcomes.len(), again.len());
     for (outcome, again) in outcomes.iter().zip(again) {
         match (outcome, again) {
-            // Compare only the revisions. A repeated reply shows the queue's current state, which differs from the
-            // first reply: the queue has since been changed and deleted.
+            // For `CreateQueue` and `UpdateQueue`, compare only the revisions. The reply to a retry shows the queue's
+            // current state, and the test has changed and deleted the queue since the first reply.
             (Body::CreateQueue(first), Body::CreateQueue(again)) => assert_eq!(first.revision, again.revision),
             (Body::UpdateQueue(first), Body::UpdateQueue(again)) => assert_eq!(first.revision, again.revision),
             (first, again) => assert_eq!(first, again),

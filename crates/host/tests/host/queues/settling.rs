@@ -130,8 +130,8 @@ async fn item_is_not_delivered_after_its_time_to_live() {
     let held = ada.receive_one_as("ada").await;
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
     assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["stays"]);
-    // The item's time to live has ended while it was leased. Its consumer may still ack or nack it, and a nack then
-    // deletes the item.
+    // The time to live of the item in `held` ended while the item was leased. The consumer may still ack or nack the
+    // item. A nack deletes the expired item instead of requeuing it.
     assert_eq!(ada.nack(nack(&held)).await.unwrap(), [AckResult::Acked]);
     assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
     let queue = ada.queue(JOBS).await.unwrap();

@@ -10,7 +10,7 @@ use super::*;
 use crate::calls::{ids, reason};
 
 impl Caller {
-    /// Consumes as a gateway does for a client that named no consumer.
+    /// Opens a `ConsumeItems` stream without a consumer name. Sets the stream id header to `stream`, as a gateway does.
     async fn consume_as(&self, stream: &'static str, window: u32) -> Consuming {
         let mut request = self.request(consume("", window));
         request.metadata_mut().insert(STREAM_HEADER, stream.parse().unwrap());
@@ -33,7 +33,7 @@ async fn workers_with_one_token_are_not_given_each_others_jobs() {
         assert!(held.is_empty());
         assert_eq!(ids(&session.delivered(subscription, 1).await), [(4 + subscription, 1)]);
     }
-    // Deliveries from unary receives count against no stream's window.
+    // Items leased by a unary `ReceiveItems` call do not reduce the number of deliveries that a stream may hold.
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     assert_eq!(ada.receive(receive_request_for_up_to(JOBS, 7)).await.unwrap().len(), 7);
     assert_eq!(ids(&ada.consume(consume("", 2)).await.unwrap().take(1).await), [(14, 1)]);
@@ -79,7 +79,7 @@ async fn a_newer_stream_of_a_consumer_ends_the_older() {
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };
     assert_eq!((frame.subscription, reason_of_frame(status)), (1, Some(ErrorReason::Superseded)));
-    // The session stays open and may subscribe again.
+    // Only the subscription has ended. The session stays open and may subscribe again.
     assert_eq!(ids(&session.begin_consuming(2, 1, subscribe("worker", 2)).await), ids(&taken));
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ids(&namesake.next().await), [(4, 1)], "nobody has ended it");
@@ -130,8 +130,8 @@ async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
     ada.ack_all(&consuming.held).await;
     assert_eq!(ids(&consuming.take(4).await), [(5, 1), (6, 1), (7, 1), (8, 1)], "and is full again");
 
-    // Receive two items without a consumer name. A stream must not take over these deliveries, even if its consumer has
-    // the same name as the participant.
+    // Lease two items with unary receives that name no consumer. A later stream must not get these two deliveries, even
+    // if the stream's consumer name equals the participant's name.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..receive_request_for_up_to(JOBS, 1) };
     assert_eq!(
