@@ -5,8 +5,9 @@
 //!                          └→ time to live ends → expired: absent, but still stored → `Advance` or a write removes it
 //! ```
 //!
-//! A room has one [`StateHeader`], one record for each entry, an index of expiry times, and the newest [`changes`].
-//! Invariants: every change has a revision of its own, and the header's totals match the stored records.
+//! A room stores one [`StateHeader`] with totals and limits, one record for each entry, an index of expiry times, and
+//! the newest [`changes`]. Invariants: no two changes share a revision, and the totals in the [`StateHeader`] match the
+//! stored records.
 
 pub(crate) mod add;
 pub(crate) mod changes;
@@ -48,7 +49,7 @@ impl Entry {
         self.expire_time.is_some_and(|expire_time| expire_time <= time)
     }
 
-    /// Returns the size that counts towards the room's limit.
+    /// Returns the size of the entry, as counted towards the room's `max_bytes` limit.
     fn size_bytes(&self, key: &EntryKey) -> u64 {
         (key.as_bytes().len() + self.value.len() + label_bytes(&self.headers)) as u64
     }

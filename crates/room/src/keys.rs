@@ -43,16 +43,17 @@
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
 //!
-//! Class 06 holds the same documents on every replica but not the same bytes, because each replica compacts on its own
-//! schedule. So applying an entry only writes updates there and never reads or deletes; [`crate::local`] does the rest.
+//! The keys with prefix 0x06 hold the same documents on every replica. The stored bytes differ, because each replica
+//! compacts documents on its own schedule. To stay deterministic, applying a log entry only appends updates under that
+//! prefix, and never reads or deletes there. [`crate::local`] does the reading, compacting and deleting.
 //!
 //! Fixed-size fields are big-endian, so byte order equals numeric order. The Raft group comes first, so a snapshot or
 //! the removal of a replica covers one key range. The slot comes next, so a shard split moves contiguous ranges. Text
 //! comes last and is escaped (`00` becomes `00 FF`, the terminator is `00 00`), so the key of one name is never a
 //! prefix of another name's key.
 //!
-//! All timers share one due index, so the leader only has to watch the first entry of one index. Queues are keyed by a
-//! number assigned at creation instead of by name, so item keys are short and have a fixed size.
+//! All timers of a shard are in one index sorted by deadline (the due index), so the leader only watches its first key.
+//! Item keys contain a queue's number instead of its name, which keeps the keys short and of fixed size.
 
 mod documents;
 mod due;
@@ -83,8 +84,9 @@ const CLASS_LOCAL: u8 = 0x06;
 const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
 
-/// Record type of a key within a room. The numbers are stored, so a retired number stays listed and is never reused.
-/// Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 60 participants.
+/// Record type of a key within a room. The numbers are stored on disk, so the number of a removed record type stays
+/// listed and is never reused. Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 60
+/// participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Tag {
@@ -156,7 +158,7 @@ impl Keys {
         key
     }
 
-    /// Returns the key prefix of a project's rooms in one slot of the room directory.
+    /// Returns the key prefix under which the room directory lists a project's rooms in one hash slot.
     pub fn project_rooms_prefix(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
         let mut key = self.slot_rooms_prefix(slot);
         escape(project.as_bytes(), &mut key);
@@ -212,7 +214,8 @@ impl Keys {
         key
     }
 
-    /// Returns the key of a session's stored outcomes from one log entry. `first` is their lowest sequence number.
+    /// Returns the key of the record that holds the outcomes of a session's commands in one log entry, kept to answer
+    /// retries. `first` is the lowest sequence number of those commands.
     pub fn stored_outcomes(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
         let mut key = self.room(room, Tag::StoredOutcomes, 24);
         key.extend_from_slice(&session.0);
@@ -258,7 +261,8 @@ impl Keys {
     }
 }
 
-/// Returns the smallest key greater than `key`. Unlike incrementing a revision in the key, this cannot overflow.
+/// Returns the smallest key greater than `key`, by appending a zero byte. Incrementing the number at the end of `key`
+/// instead could overflow.
 pub(crate) fn key_after(mut key: Vec<u8>) -> Vec<u8> {
     key.push(0);
     key

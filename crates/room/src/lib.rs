@@ -1,8 +1,8 @@
 //! The room state machine, which applies committed commands to the rooms of one shard.
 //!
 //! The crate is deterministic: it uses no clock, randomness, async runtime, hash order or I/O. Time and ids arrive
-//! inside the command, state is read through the [`TableReads`] trait, and all side effects are returned as [`Effect`]
-//! values. So replicas that apply the same entries agree byte for byte.
+//! inside the command. State is read through the [`TableReads`] trait. All side effects are returned as [`Effect`]
+//! values. So replicas that apply the same log entries have byte-identical state.
 //!
 //! Start with the types in [`command`], [`operation`] and [`outcome`], then read [`mod@apply`], which applies a log
 //! entry.

@@ -1,5 +1,5 @@
-//! Manages replica-local document data: the updates as pushed, and the base (one merged update) that they are compacted
-//! into.
+//! Manages the document data that each replica stores in its own way. The data consists of the individual updates, and
+//! of one merged update (the base) that document compaction builds from them.
 //!
 //! ```text
 //!            kept_from        base_revision       the document's revision
@@ -7,14 +7,16 @@
 //!   only in base │ in base, and kept │ kept, not in base  │
 //! ```
 //!
-//! Applying an entry only appends updates. Replicas compact at different times, possibly with different versions of the
-//! document library, and still agree on a document's content. The functions here run between entries, in order with the
-//! replica's other writes: they read the current state and return the writes to make. Those writes are not replicated,
-//! and apply never reads them.
+//! Applying a log entry only appends updates. Replicas compact at different times, possibly with different versions of
+//! the Yjs library. The stored bytes may differ between replicas, but the document's content is the same.
 //!
-//! Invariant: the base plus the updates after `base_revision` form the whole document. Updates merged into a base are
-//! kept until the next document compaction, for readers that lag slightly. Data that document versions need is kept as
-//! long as those versions exist ([`past`]).
+//! The host calls the functions of this module between log entries, in order with the replica's other writes. Each
+//! function reads the current state and returns the writes to make. Those writes are not replicated, and applying a log
+//! entry never reads them.
+//!
+//! Invariant: the base plus the updates after `base_revision` form the whole document. Updates merged into a base stay
+//! stored until the next document compaction, so that a slightly lagging reader can still read them. Data that a
+//! document version needs stays stored as long as the version exists ([`past`]).
 
 pub(crate) mod past;
 mod swap;
@@ -30,12 +32,12 @@ pub use swap::store_compacted_document;
 pub use sweep::{SweepCursor, sweep};
 pub(crate) use update::UpdateRecord;
 
-/// Size of the chunks in which a compacted document is stored: small compared with the RocksDB block cache, and large
-/// compared with a key.
+/// Size of the chunks in which a compacted document is stored. A chunk is small enough not to crowd the RocksDB block
+/// cache, and large enough that its key adds little overhead.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 
-/// Compaction state of a document on this replica. Before the first document compaction there is no header, and every
-/// update is kept.
+/// State of a document's compaction on this replica. The record does not exist before the replica first compacts the
+/// document. Without the record, all of the document's updates are stored individually.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LocalHeader {
     /// The compacted document (the base) contains all updates up to this revision.

@@ -4,9 +4,9 @@
 //! post → stored → (over the count, size or age limit) → trimmed, oldest first, in steps
 //! ```
 //!
-//! `Advance` deletes the messages that exceed the room's retention limits. A log has at most one due entry, set for
-//! shortly after the log became too large, or for the time when its oldest message expires. Invariant: every message
-//! after `trimmed_to` is stored.
+//! A timer deletes the messages that exceed the room's retention limits. Each log has at most one timer. The timer
+//! fires shortly after the log becomes too large, or when the oldest message expires. Invariant: every message with a
+//! revision above `trimmed_to` is stored.
 
 pub(crate) mod post;
 pub(crate) mod trim;
@@ -19,8 +19,8 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{MessageRetention, TableError};
 
-/// Time for which a message log may exceed its retention limits. Without this delay a full log would be trimmed after
-/// every message, and retention is not guaranteed to the second.
+/// Time for which a message log may exceed its retention limits before it is trimmed. Without this delay, a full log
+/// would be trimmed after every message. The delay is acceptable because retention is not guaranteed to the second.
 const SPACING_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -65,8 +65,8 @@ impl MessageLog {
         }
     }
 
-    /// Schedules a trim if one is needed. If the trim timer is already set for an earlier time, it stays: when it
-    /// fires, it schedules the next trim.
+    /// Sets the timer that trims the log, if the log needs trimming now or later. A timer that is already set for an
+    /// earlier time is left unchanged, because each trim schedules the next trim.
     fn watch(&mut self, state: &mut State<'_>, room: RoomUid) {
         if let Some(next_trim_time) = self.next_trim_time(state.clock(), SPACING_MS)
             && self.due.is_none_or(|due| next_trim_time < due)

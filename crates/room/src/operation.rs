@@ -10,7 +10,7 @@ macro_rules! operations {
     ($($name:ident in $($module:ident)::+ = $kind:expr,)*) => {
         $(pub use crate::$($module::)+$name;)*
 
-        /// One transaction over a shard.
+        /// A change to a shard's state that is applied atomically.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum Operation {
             $($name($name),)*
@@ -30,8 +30,8 @@ macro_rules! operations {
                 }
             }
 
-            /// Returns the operation's type number, which is stored with a request id, or `None` if the outcome is not
-            /// stored for retries.
+            /// Returns the operation's type number, or `None` if the operation's outcome is not stored for retries. The
+            /// type number is stored with the request id.
             pub(crate) fn kind(&self) -> Option<u8> {
                 match self {
                     $(Operation::$name(_) => $kind,)*
@@ -53,12 +53,12 @@ macro_rules! operations {
     };
 }
 
-/// Type number of [`PushUpdate`]. Hosts use it to look up the stored outcome of a retried push before they validate the
-/// update.
+/// Type number of [`PushUpdate`]. Before a host validates a pushed update, the host uses this number to check whether
+/// the push is a retry with a stored outcome.
 pub(crate) const PUSH_KIND: u8 = 7;
 
-// Name, module and kind of each operation. Kinds are stored, so never change or reuse a kind. Operations that only
-// hosts propose have no kind.
+// Name, module and type number of each operation. Type numbers are stored on disk, so never change or reuse one.
+// Operations that hosts propose on their own have no type number.
 operations! {
     CreateRoom in room::create = Some(1),
     UpdateRoom in room::update = Some(2),
@@ -100,8 +100,8 @@ impl Operation {
         }
     }
 
-    /// True if the operation's outcome is stored for retries. False for leasing items, where a retry is recognised by
-    /// the stored leases instead.
+    /// True if the operation's outcome is stored to answer retries. False for a lease command, for example: the queue
+    /// recognises a retried receive call by the call's id in the stored leases.
     pub fn is_durable(&self) -> bool {
         self.kind().is_some()
     }

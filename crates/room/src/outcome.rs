@@ -1,8 +1,8 @@
 //! Defines the outcomes and effects that applying a command returns.
 //!
-//! An outcome that is stored for retries holds only codes, ids and revisions, at most 64 bytes encoded, and never item
-//! bodies. Effects are hints for the leader. Losing an effect is harmless, because a new leader rebuilds its state from
-//! the tables.
+//! An outcome that is stored for retries holds only codes, ids and revisions, and never item bodies. Its encoding takes
+//! at most 64 bytes. Effects are hints for the leader. Losing an effect is harmless, because a new leader rebuilds its
+//! in-memory state from storage.
 
 use bytes::Bytes;
 use conclave_types::{
@@ -32,8 +32,8 @@ pub enum Outcome {
     /// The session is unknown, and the client can start a new session without losing data.
     SessionUnknown,
     Sent {
-        /// Number of the first new item. If all items are duplicates, the number of the earlier item that the first one
-        /// duplicates, or 0 if that number is unknown.
+        /// Number of the first new item. If all items are duplicates, this field holds the number of the first item's
+        /// original, or 0 if that number is unknown.
         first_item: u64,
         revision: Revision,
         /// Indices of the items that were skipped because their message id was already used.
@@ -62,7 +62,8 @@ pub enum Outcome {
     },
     ItemsMoved {
         moved: u64,
-        /// Number of items left in the source queue that are ready or wait for earlier items of their group.
+        /// Number of items left in the source queue. Counts ready items, and items that wait for an earlier item of
+        /// their group.
         left: u64,
         revision: Revision,
     },
@@ -72,13 +73,15 @@ pub enum Outcome {
         left: u64,
         revision: Revision,
     },
-    /// `created` is false if the document already existed. `revision` is then the revision of its last change.
+    /// `created` is false if the document already existed. For an existing document, `revision` is the revision of the
+    /// document's last change.
     DocumentReady {
         document: DocumentNumber,
         created: bool,
         revision: Revision,
     },
-    /// The document contains the update as of `revision`. A duplicate update may have been added earlier.
+    /// The document contains the update at `revision`. If the update was a duplicate, an earlier revision may already
+    /// have contained it.
     Pushed {
         revision: Revision,
     },
@@ -88,8 +91,8 @@ pub enum Outcome {
     DocumentDeleted {
         revision: Revision,
     },
-    /// `revision` identifies the version. If an automatic version was skipped, `revision` is the newest existing
-    /// version.
+    /// `revision` identifies the new version. If an automatic version was skipped because the document had not changed,
+    /// `revision` identifies the newest existing version.
     VersionCreated {
         revision: Revision,
     },
@@ -99,7 +102,8 @@ pub enum Outcome {
     Posted {
         revision: Revision,
     },
-    /// `previous` is the replaced entry, if the writer asked for it. It is not stored for retries.
+    /// `previous` is the replaced entry, if the writer asked for that entry. The outcome stored for retries omits
+    /// `previous`.
     EntryPut {
         revision: Revision,
         previous: Option<Box<Entry>>,
@@ -109,13 +113,13 @@ pub enum Outcome {
         sum: i64,
         previous: Option<Box<Entry>>,
     },
-    /// `deleted` is false if the entry was absent. `revision` is then the room's revision.
+    /// `deleted` is false if the entry was absent. For an absent entry, `revision` is the room's current revision.
     EntryDeleted {
         revision: Revision,
         deleted: bool,
         previous: Option<Box<Entry>>,
     },
-    /// `more` is true if work remains because the command reached its limit.
+    /// `more` is true if the command reached its work limit before all due work was done.
     Advanced {
         more: bool,
     },
@@ -134,8 +138,8 @@ pub struct DeliveredItem {
     pub priority: u8,
     pub group: Option<Bytes>,
     pub dead: Option<DeadLetter>,
-    /// Time during which the consumer receives no other item, unless it acks or nacks this one first. The time is 0
-    /// unless the item is suspected of crashing a consumer.
+    /// Time after this delivery during which the consumer receives no other item. An ack or nack of this item ends the
+    /// wait early. The time is 0 unless the item is suspected of crashing a consumer.
     pub isolation_ms: u64,
 }
 
@@ -175,7 +179,7 @@ pub enum Refusal {
     QueueNotEmpty,
     /// The source and destination queue are the same.
     SameQueue,
-    /// The queue never issued the delivery at position `index` of the command.
+    /// The command lists a delivery id that the queue never issued. `index` is the id's position in the command.
     DeliveryUnknown {
         index: u32,
     },
@@ -187,19 +191,23 @@ pub enum Refusal {
     VersionLimit,
     /// The update depends on Yjs clocks that the document does not have.
     NeedSync,
-    /// The state entry does not meet the write's condition. `revision` is the entry's, or 0 if it is absent.
+    /// The key-value entry does not meet the write's condition. `revision` is the revision of the entry's last write,
+    /// or 0 if the entry is absent.
     EntryDiffers {
         revision: Revision,
     },
-    /// An entry under the condition's prefix changed at `revision`. 0 means that one has expired and is not removed yet.
+    /// An entry under the key prefix of the write's condition changed at `revision`. `revision` is 0 if an entry under
+    /// the prefix has expired but is still stored.
     PrefixChanged {
         revision: Revision,
     },
-    /// The condition names a revision below `kept_after`, so some of the changes to check are gone.
+    /// The write's condition cannot be checked, because the condition needs changes that were already deleted. Only
+    /// changes after revision `kept_after` are still stored.
     RevisionTooOld {
         kept_after: Revision,
     },
-    /// The condition names a revision above the room's `revision`.
+    /// The write's condition refers to a revision that the room has not reached. `revision` is the room's current
+    /// revision.
     RevisionAhead {
         revision: Revision,
     },
@@ -216,15 +224,15 @@ pub enum Refusal {
     SessionExpired,
     /// Another participant or room owns this session.
     SessionForeign,
-    /// A resent frame has no stored outcome: the frame was refused before it reached the log, or was acknowledged long
-    /// ago.
+    /// The client resent a session frame, but no outcome is stored for that frame. Either the original frame was
+    /// refused before it reached the Raft log, or the client acknowledged the reply long ago.
     NotApplied,
     /// The request id was already used for a different operation or target.
     RequestIdReused,
 }
 
-/// Action for the host to take after the entry is written. Most effects concern only the leader. Followers use effects
-/// only to track which documents were changed or deleted.
+/// Action for the host to take after it has written the changes of a log entry. Most effects concern only the leader.
+/// Followers use effects only to track which documents were changed or deleted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Effect {
     /// Items of this queue became ready.
@@ -235,11 +243,11 @@ pub enum Effect {
     ConsumersFreed { room: RoomUid, queue: QueueName },
     /// The queue was deleted, so waiting consumers will receive no items.
     QueueDeleted { room: RoomUid, queue: QueueName },
-    /// A change visible to participants. The changes of one entry are ordered by revision.
+    /// A change that participants can see. The changes from one log entry are ordered by revision.
     Changed(Change),
-    /// The document was deleted, so this replica must remove the document's stored updates and compacted state.
+    /// The document was deleted. This replica must remove the document's stored updates and compacted state.
     DocumentDropped { room: RoomUid, document: DocumentNumber },
-    /// Local data that only the deleted version needed is to be removed from this replica.
+    /// A document version was deleted. This replica must remove the document data that only that version needed.
     VersionDeleted { room: RoomUid, document: DocumentNumber },
     /// A new stream took over the session, so the session's older streams must end.
     SessionAttached { room: RoomUid, session: SessionId, attachment: AttachmentNumber },
@@ -287,8 +295,8 @@ pub enum ChangeKind {
         key: EntryKey,
         change: EntryChange,
     },
-    /// The queue's sizes after the log entry. Emitted once per queue and entry, at the revision of the queue's last
-    /// change.
+    /// The numbers of ready and leased items after a log entry was applied. Each log entry emits this change at most
+    /// once per queue. The change carries the revision at which the queue last changed.
     QueueChanged {
         queue: QueueName,
         ready: u64,

@@ -1,8 +1,9 @@
 //! Buffers the writes of a batch on top of the stored state.
 //!
-//! Reads see the buffered writes. A savepoint starts a journal of the values that each write replaces. A rollback
-//! restores those values in reverse order, so a refused command leaves no changes. Writes made without a savepoint
-//! cannot be undone. Nothing reaches the store before [`Overlay::into_writes`].
+//! Reads see the buffered writes. After a savepoint, the overlay records the previous value of each key that is
+//! written. A rollback restores the previous values in reverse order, so a refused command leaves no changes. Writes
+//! made without a savepoint cannot be undone. The store is unchanged until the caller applies the result of
+//! [`Overlay::into_writes`].
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -18,7 +19,7 @@ type Written = Option<Bytes>;
 pub(crate) struct Overlay<'a> {
     reads: &'a dyn TableReads,
     written: BTreeMap<Vec<u8>, Written>,
-    /// Keys written since the savepoint, and what the overlay held for them before.
+    /// Each key written since the savepoint, with the key's previous buffered write, if any.
     journal: Vec<(Vec<u8>, Option<Written>)>,
     /// True while a savepoint is open, so that writes can be rolled back.
     is_journaled: bool,
@@ -34,7 +35,7 @@ impl<'a> Overlay<'a> {
         self.is_journaled = true;
     }
 
-    /// Releases the savepoint. Writes so far, and writes until the next savepoint, cannot be rolled back.
+    /// Releases the savepoint and keeps the writes made since. No write can be rolled back until the next savepoint.
     pub fn keep(&mut self) {
         self.journal.clear();
         self.is_journaled = false;

@@ -11,19 +11,20 @@
 //!   └─ waiting for earlier items of its group
 //! ```
 //!
-//! An item's body is written once, by the send. All other state is in small separate records. The attempt count is in
-//! the ready, delayed and in-flight records, so a delivery never rewrites a body. Items without options are stored in
-//! [packs](pack) until one of their deliveries fails. All other items have their own record and keys. Invariant: an
-//! existing item is in exactly one state: ready, in flight, delayed, or waiting in its group. The head of a group is
-//! its only item that is not waiting in the group.
+//! An item's body is written once, when the item is sent. The item's state and attempt count are in small separate
+//! records, so a delivery never rewrites a body. Items without options (priority, delay, expiry time, group) share
+//! records, called [packs](pack), until a delivery of the item fails. Every other item has its own record and keys.
+//! Invariant: an existing item is in exactly one state: ready, in flight, delayed, or waiting in its group. All items
+//! of a group except the first are waiting in the group.
 //!
-//! Every change to the queue sizes that participants can read creates a revision: a send, a lease that delivers items,
-//! a valid ack, and expired leases. A retried receive, a lease extension and an empty receive create no revision.
+//! Participants can read a queue's item counts, so every change to the counts creates a revision of the room. Examples
+//! are a send, a delivery, a valid ack and an expired lease. A retried receive, a lease extension and an empty receive
+//! create no revision.
 //!
-//! A queue has at most one due entry for each kind of timer ([`QueueTimer`]), not one for each item. The entry is set
-//! for the earliest deadline known at the time. When the timer fires, the due work runs and the timer is set again.
-//! This saves a put and a delete per item, and keeps the due index free of tombstones from leases that were
-//! acknowledged in time.
+//! A queue has at most one timer of each kind ([`QueueTimer`]), not one timer per item. Each timer is set for the
+//! earliest known deadline. When a timer fires, the queue handles all due items and sets the timer for the next
+//! deadline. One timer per item would cost a put and a delete per item. One timer per item would also leave a tombstone
+//! in the shard's timer index for every lease that is acknowledged in time.
 
 pub(crate) mod ack;
 pub(crate) mod acked;
@@ -75,8 +76,8 @@ pub(crate) use pack::{OpenPack, Pack};
 pub(crate) use packed::Packed;
 pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 
-/// Maximum number of deleted queues that a room still tracks. A deleted queue is tracked for ten minutes or longer: its
-/// header record stays stored, and a watcher that reconnects is told of the deletion.
+/// Maximum number of deleted queues per room whose header records are still stored. A header record stays for at least
+/// ten minutes after the deletion, so that a watcher that reconnects learns of the deletion.
 pub(crate) const MAX_DELETED_QUEUES: u32 = 30_000;
 /// Maximum number of queues created in a room's lifetime. The limit is needed because queue numbers are 32-bit and
 /// never reused. Dead-letter queues are exempt.
@@ -175,7 +176,7 @@ impl Queue {
         Ok(revision)
     }
 
-    /// Stores the changes as part of the given revision.
+    /// Stores the queue's changes under `revision`, which the caller has already allocated.
     pub fn store_at_revision(mut self, state: &mut State<'_>, revision: Revision) -> Result<(), TableError> {
         self.header.changed = revision;
         if self.is_new {
@@ -192,7 +193,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Stores changes that are invisible to participants, without creating a revision.
+    /// Stores changes to the queue that clients cannot see, such as a lease extension. Does not increase the room's
+    /// revision.
     pub fn store_without_revision(mut self, state: &mut State<'_>) {
         self.write_pending_pack(state);
         if self.wakes && self.can_deliver() {
@@ -226,7 +228,7 @@ impl Queue {
         }
     }
 
-    /// Removes a timer that has fired. The code that handles the timer sets it again if needed.
+    /// Removes a timer that has fired. The caller schedules the timer again if work remains.
     pub fn fired(&mut self, state: &mut State<'_>, timer: QueueTimer, deadline: Timestamp) -> Result<(), TableError> {
         if self.header.timer(timer).take() != Some(deadline) {
             return Err(damaged("due index", "a queue is due at another time"));

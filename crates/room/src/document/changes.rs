@@ -1,7 +1,8 @@
 //! Records document creations, renames and deletions by revision, so a reconnecting watcher can catch up.
 //!
-//! Only the newest [`MAX_DOCUMENT_CHANGES`] are kept. Each further change deletes the oldest, so no later cleanup is
-//! needed. A watcher that asks for older changes learns that they were trimmed.
+//! Only the newest [`MAX_DOCUMENT_CHANGES`] changes are kept. At that limit, recording a change also deletes the oldest
+//! change, so no cleanup timer is needed. A watcher that asks for deleted changes is told that they are no longer
+//! available.
 
 use conclave_types::limits::MAX_DOCUMENT_CHANGES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
@@ -76,7 +77,7 @@ impl Record for ChangeRecord {
     }
 }
 
-/// Number and range of the path changes stored for a room.
+/// Summary of the document creations, renames and deletions that are stored for a room.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct DocumentChanges {
     pub count: u64,

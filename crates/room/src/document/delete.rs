@@ -1,9 +1,9 @@
 //! Deletes a document. The path is free immediately, and a new document at that path gets a new number.
 //!
-//! A document may have versions, and a Yjs clock for every client that ever wrote to it. A timer deletes those in
-//! steps, one for each `Advance`. The timer's deadline is stored in a separate record, so that the timer can be found
-//! and cancelled if the whole room is deleted. Each replica removes its local document data independently
-//! ([`crate::local::sweep`]).
+//! A document may have many versions, and a Yjs clock for every client that ever wrote to it. A timer deletes the
+//! versions and clocks in batches, one batch per `Advance` command. A separate record stores the timer's deadline, so
+//! that deleting the whole room can find and cancel the timer. Each replica removes its own copy of the document's
+//! content independently ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentNumber, DocumentPath, RoomUid, Timestamp};
 
@@ -16,11 +16,11 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, TableError, TableReads, Tables};
 
-/// Maximum number of one document's clocks and versions that one `Advance` command deletes. This is three quarters of
-/// the records that such a command usually may change, which leaves a quarter for other timers.
+/// Maximum number of Yjs clocks and versions of one deleted document that one `Advance` command (a run of due timers)
+/// removes. An `Advance` usually may change 512 records, so a quarter of its budget remains for other timers.
 const STEP_KEYS: usize = 384;
 
-/// Marker for a deleted document whose clocks and versions are not all removed yet.
+/// Record that marks a deleted document until all of its Yjs clocks and saved versions are removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DroppedDocument {
     /// Deadline of the timer that runs the next cleanup step.

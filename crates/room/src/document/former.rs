@@ -1,17 +1,21 @@
-//! Remembers former documents (deleted, or renamed away from a path) by the ids of the Yjs clients that wrote to them.
+//! Remembers deleted and renamed documents (former documents) by the ids of the Yjs clients that wrote to them.
 //!
 //! An editor that was offline reconnects to the same path and uploads its whole copy. If the document was deleted or
 //! renamed meanwhile, the upload would recreate the document or merge old text into another document. A Yjs client id
-//! is random and never used in two documents. So if an editor's copy contains a client id of a deleted or renamed
-//! document, it is a copy of that document. Small ids are ignored, because several documents may share them
-//! ([`FIRST_IDENTIFYING_CLIENT`]).
+//! is random and never used in two documents. So a copy that contains a client id of a deleted or renamed document must
+//! be a copy of that document. Client ids below [`FIRST_IDENTIFYING_CLIENT`] are ignored, because several documents may
+//! share them.
 //!
-//! The records are keyed by project and room name instead of by room id, so they still apply after the room is deleted
-//! and recreated under the same name with a new id.
+//! The records are keyed by project and room name instead of by room id. So the records still apply after the room is
+//! deleted and recreated under the same name.
 //!
-//! Deleted and renamed documents are numbered per room name. Each has two records: the client ids, keyed by path, and a
-//! [`Departure`], keyed by number so that the oldest is found without a search. [`Departures`] holds the totals, and
-//! the deadline of the timer that deletes expired records.
+//! Each deletion or rename gets the next number for its room name, and writes two records:
+//!
+//! - The document's Yjs client ids, keyed by the old path.
+//! - A [`Departure`] with the time and the old path, keyed by the number. The first key is thus the oldest record.
+//!
+//! One [`Departures`] record per room name holds the totals, and the deadline of the timer that deletes expired
+//! records.
 
 use conclave_types::limits::{FORMER_DOCUMENT_MS, MAX_DOCUMENTS_PER_ROOM};
 use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
@@ -23,21 +27,21 @@ use crate::room::RoomLabels;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
-/// Lowest Yjs client id that identifies a document. Yjs picks random 32-bit ids. Applications that initialise all
-/// documents with the same update give that update a small fixed id, such as 0 or 1.
+/// Lowest Yjs client id that is assumed to occur in only one document. Yjs normally picks random 32-bit client ids. But
+/// some applications initialise all documents with the same update, which has a small fixed client id such as 0 or 1.
 pub(crate) const FIRST_IDENTIFYING_CLIENT: YjsClient = YjsClient(1_000);
 
-/// Maximum number of Yjs client ids stored for a deleted or renamed document. One stored id in an editor's copy is
-/// enough to recognise the copy, and a copy contains all clients that had written when it was made. So a copy is only
-/// missed if the document had more clients than this limit and the copy was made before any stored client wrote.
+/// Maximum number of Yjs client ids stored for a deleted or renamed document. An editor's copy contains the ids of all
+/// clients that wrote before the copy was made. One match with a stored id is enough to recognise the copy. A copy goes
+/// unrecognised only if all of its ids were left out because of this limit.
 const MAX_CLIENTS: usize = 16_384;
 
-/// Maximum number of deleted or renamed documents remembered per path. All of them are checked when a client opens the
-/// path with a local copy.
+/// Maximum number of deleted or renamed documents remembered per path. When a client opens the path with a local copy,
+/// the copy is compared with each remembered document.
 const MAX_PER_PATH: usize = 64;
 
-/// Maximum number of deleted or renamed documents remembered per room name. The limit is enough for all documents of a
-/// room that was full when it was deleted.
+/// Maximum number of deleted or renamed documents remembered per room name. Equals the limit on documents per room, so
+/// all documents of a deleted room can be remembered.
 pub(crate) const MAX_PER_ROOM: u64 = MAX_DOCUMENTS_PER_ROOM as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -144,7 +148,8 @@ pub(crate) fn clients(
     state.document_clients(room, document, FIRST_IDENTIFYING_CLIENT, MAX_CLIENTS)
 }
 
-/// Like [`remember`], for a caller that has already read the client ids. Requires feature level 2.
+/// Stores the Yjs client ids of a deleted or renamed document. Unlike [`remember`], takes the ids as an argument.
+/// Requires feature level 2.
 pub(crate) fn record_clients_of_removed_document(
     state: &mut State<'_>,
     room: RoomUid,
@@ -155,8 +160,8 @@ pub(crate) fn record_clients_of_removed_document(
         return Ok(());
     }
     let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels(room))?;
-    // The labels record holds the project and room name. It is missing if the room's data was already being purged at
-    // an older feature level, which deletes that record early.
+    // The labels record holds the project and room name. At an older feature level, the cleanup of a deleted room
+    // removes the labels record before the documents. So the record is missing if the cleanup began at the older level.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
     let (names, time) = (Keys::room_name_key_prefix(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
@@ -238,7 +243,8 @@ pub(crate) fn expire_removed_document_records(
     for (key, value) in oldest {
         let (number, departure) = (Keys::parse_item(&key)?, Departure::decode(value)?);
         if departure.forget_at() > clock || budget.left() == 0 {
-            // Schedule the next step after all work that is already due.
+            // If this record has already expired, use the current time as the deadline, so that other due timers run
+            // first.
             departures.due = departure.forget_at().max(clock);
             state.schedule(departures.due, &Due::Former(names));
             state.overlay.put(summary, departures.encode());

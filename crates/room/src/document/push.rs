@@ -1,9 +1,11 @@
 //! Appends an update to a document.
 //!
-//! The leader extracts the Yjs clocks from the update before proposing it. Each replica compares them with the
-//! document's clocks when it applies the entry. So even a stale or concurrent leader cannot append an update that
-//! leaves a gap in the clocks. A client's update is appended once, and a resend is recognised as a duplicate. An update
-//! that deletes content is the exception: deletions add no clocks, so a resend is appended again. That is harmless,
+//! The leader extracts the Yjs clocks from the update before proposing the update. When a replica applies the log
+//! entry, the replica compares the update's clocks with the document's clocks. Because the check runs at apply time,
+//! even a stale leader cannot append an update whose predecessors are missing.
+//!
+//! The same comparison detects a resent update, which is not appended again. An update that deletes content is the
+//! exception: Yjs deletions do not advance clocks, so a resent deletion is appended again. The duplicate is harmless,
 //! because merging an update twice changes nothing.
 
 use bytes::Bytes;
@@ -16,14 +18,16 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{ChangeKind, Outcome, Refusal, TableError};
 
-/// Appends a validated update, unless the update depends on clocks that the document lacks.
+/// Appends a validated Yjs update to a document. Refused if the update depends on earlier updates that the document
+/// lacks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushUpdate {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub create: bool,
     pub author: ParticipantName,
-    /// Clocks that the leader's validator extracted from the update. Apply never parses the update itself.
+    /// Yjs clocks that the leader extracted while validating the update. The state machine never parses the update
+    /// itself.
     pub clocks: UpdateClocks,
     pub update: Bytes,
 }

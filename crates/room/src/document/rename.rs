@@ -1,4 +1,4 @@
-//! Renames a document. The document keeps its number, and therefore all its data.
+//! Renames a document. The document's data is keyed by its number, which does not change.
 
 use conclave_types::{DocumentPath, RoomUid};
 

@@ -1,11 +1,12 @@
 //! Stores document versions: earlier states that a client can read or restore.
 //!
-//! A version is a record of about fifty bytes, identified by a revision of the room. Each replica keeps the document's
-//! content at that revision in its local data ([`crate::local`]). So creating a version adds almost nothing to the Raft
-//! log, regardless of the document's size.
+//! A version is a record of about fifty bytes, identified by a revision of the room. The record does not contain the
+//! document's content. Each replica keeps the content at that revision in its local data ([`crate::local`]). So
+//! creating a version adds almost nothing to the Raft log, regardless of the document's size.
 //!
-//! Users create versions with labels. The leader also creates automatic versions while a document is edited, and those
-//! are thinned out over time ([`thin`]). The versions of a deleted document are removed together with its clocks.
+//! Users create versions with labels. The leader also creates automatic versions while a document is edited. Most
+//! automatic versions are deleted as they age ([`thin`]). The versions of a deleted document are removed together with
+//! the document's Yjs clocks.
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -64,7 +65,8 @@ impl Record for VersionRecord {
     }
 }
 
-/// Returns all versions of a document, oldest first. The limits in [`create`] keep the list short.
+/// Returns all versions of a document, oldest first. The list is short, because [`create`] limits the number of
+/// versions per document.
 pub(crate) fn versions(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -1,4 +1,5 @@
-//! Adds to an entry whose value is a decimal integer. The sum is computed in apply, so additions never conflict.
+//! Adds a number to a key-value entry whose value is a decimal integer. The state machine computes the sum when it
+//! applies the command, so concurrent additions never conflict.
 
 use super::Entry;
 use super::write::{Content, EntryWrite};
@@ -39,7 +40,8 @@ impl Apply for AddToEntry {
     }
 }
 
-/// Parses an entry's value. Ignores surrounding white space, because a value that `echo` wrote ends with a newline.
+/// Parses an entry's value as an integer. Ignores surrounding white space, because a value piped from the shell's
+/// `echo` ends with a newline.
 fn integer_of(entry: &Entry) -> Result<i64, Refusal> {
     let text = std::str::from_utf8(entry.value.trim_ascii()).ok();
     text.and_then(|text| text.parse().ok()).ok_or(Refusal::NotAnInteger)

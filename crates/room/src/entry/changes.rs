@@ -1,8 +1,10 @@
-//! Keeps a record of the newest changes of a room's entries, for watchers, conditions on a prefix, and history.
+//! Records the newest changes to a room's key-value entries. Watchers and history requests read the records. So does
+//! the write condition that nothing under a key prefix has changed.
 //!
-//! Records are keyed by revision. They are small, so that a search for one prefix reads little: an entry above
-//! [`MAX_INLINE_BYTES`] is stored under a second key and read only when it is needed. Writes delete the oldest records
-//! once the room's limits are exceeded. Invariant: every change after the header's `trimmed_to` is stored.
+//! Change records are keyed by revision, so a search for one key prefix must read all records in a revision range. To
+//! keep the records small, an entry larger than [`MAX_INLINE_BYTES`] is stored under a second key and read only on
+//! demand. A write deletes the oldest records once the room's limits are exceeded. Invariant: every change after the
+//! revision `StateHeader::trimmed_to` is stored.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};
@@ -17,7 +19,8 @@ use crate::{Change, ChangeKind, Effect, TableError, TableReads, Tables};
 const MAX_INLINE_BYTES: usize = 512;
 /// Maximum number of records that one command deletes.
 const TRIM_STEP: u64 = 1_024;
-/// A room keeps up to 1/128 more records than its limit, so that one scan deletes many records instead of one.
+/// A room may exceed its limits on change records by 1/128 before trimming starts. One scan then deletes many records,
+/// instead of one record on every write.
 const SLACK_DIVISOR: u64 = 128;
 
 /// A change of one entry.
@@ -34,7 +37,7 @@ pub enum EntryChange {
 pub(crate) struct ChangeRecord {
     pub key: EntryKey,
     pub time: Timestamp,
-    /// `None` for an expiry.
+    /// Participant that made the change, or `None` if the entry expired.
     pub participant: Option<ParticipantName>,
     kind: StoredKind,
 }
@@ -43,7 +46,8 @@ pub(crate) struct ChangeRecord {
 enum StoredKind {
     /// Holds the encoded entry.
     WrittenInline(Bytes),
-    /// The encoded entry has this size, and is stored under [`Keys::changed_entry`].
+    /// The entry was too large to store inline. The encoded entry has `bytes` bytes and is stored under
+    /// [`Keys::changed_entry`].
     WrittenSeparately {
         bytes: u64,
     },
@@ -52,7 +56,7 @@ enum StoredKind {
 }
 
 impl ChangeRecord {
-    /// Returns the size that counts towards the room's limit on the bytes of changes.
+    /// Returns the size of this change, as counted towards the room's `max_change_bytes` limit.
     pub fn size_bytes(&self) -> u64 {
         let entry_bytes = match &self.kind {
             StoredKind::WrittenInline(entry) => entry.len() as u64,
@@ -62,7 +66,8 @@ impl ChangeRecord {
         self.key.as_bytes().len() as u64 + entry_bytes
     }
 
-    /// Returns the change with its entry. `revision` is the revision of this record.
+    /// Returns the change, including the written entry if the change was a write. `revision` is the revision of this
+    /// record.
     pub fn load_change(
         &self,
         reads: &(impl TableReads + ?Sized),
@@ -111,7 +116,8 @@ pub(super) fn record(
 
     let ChangeRecord { key, time, participant, .. } = record;
     let kind = ChangeKind::EntryChanged { key, change };
-    // The change names no session, so the writer's own watches get it too, in order with the changes of others.
+    // Watchers are not notified of changes that name their own session. Leave `session` empty, so that the writer's own
+    // watches also receive this change, in order with other writers' changes.
     state.emit(Effect::Changed(Change { room, revision, time, participant, session: None, kind }));
     Ok(())
 }

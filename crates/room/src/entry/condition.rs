@@ -16,8 +16,9 @@ pub enum EntryCondition {
     Revision(Revision),
     /// No entry under `prefix` was written, was deleted or has expired after revision `since`.
     ///
-    /// Checking this reads the stored changes after `since`. The leader therefore checks the older ones before it
-    /// proposes the write, and raises `since` accordingly.
+    /// To check the condition, each replica reads all stored changes after `since`. To keep that read short, the leader
+    /// checks the older changes before proposing the write. The leader then sets `since` to the last revision that it
+    /// checked.
     Unchanged {
         prefix: KeyPrefix,
         since: Revision,

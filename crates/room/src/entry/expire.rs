@@ -1,8 +1,8 @@
-//! Removes expired entries, in bounded steps.
+//! Removes expired key-value entries, in steps of limited size.
 //!
-//! Each entry with a time to live has a key in its room's expiry index. The room has a single timer, which fires no
-//! later than the first time in that index. Readers and conditions do not wait for the timer: they compare an entry's
-//! expiry time with the applied clock.
+//! Each entry with a time to live has a key in its room's expiry index. The room has one expiry timer, which fires no
+//! later than the earliest time in the expiry index. An entry counts as absent once it has expired, even before the
+//! timer removes it. For this, reads and write conditions compare the entry's expiry time with the shard's clock.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, KeyPrefix, RoomUid, Timestamp};
@@ -17,12 +17,14 @@ use crate::keys::{Due, Keys};
 use crate::state::{State, load};
 use crate::{TableError, TableReads};
 
-/// Maximum number of one room's entries that one `Advance` removes. The rest of its budget is left for other rooms.
+/// Maximum number of expired entries that one `Advance` command (a run of due timers) removes in one room. The limit
+/// leaves part of the command's work budget for other rooms.
 const STEP_ENTRIES: usize = 256;
-/// Maximum number of expired entries that are compared with a prefix.
+/// Maximum number of expired entries that [`may_have_expired_under`] checks against a key prefix.
 const MAX_COMPARED_ENTRIES: usize = 1_024;
 
-/// Adds an entry to the expiry index, and moves the room's timer forward if the entry expires before all others.
+/// Adds an entry to the expiry index. If the entry expires before all others, reschedules the room's expiry timer to
+/// the entry's expiry time.
 pub(super) fn add_to_index(
     state: &mut State<'_>,
     header: &mut StateHeader,
@@ -36,7 +38,8 @@ pub(super) fn add_to_index(
     }
 }
 
-/// Removes the next expired entries of a room, and sets its timer again.
+/// Deletes a limited number of a room's expired entries, earliest first. Reschedules the room's expiry timer for the
+/// remaining entries.
 pub(crate) fn remove_expired(
     state: &mut State<'_>,
     deadline: Timestamp,
@@ -47,7 +50,8 @@ pub(crate) fn remove_expired(
     let timer = timer.ok_or_else(|| damaged("due index", "the entries of a room are due at another time"))?;
     let clock = state.clock();
     let mut next = None;
-    // Read one key more than a step removes, and no key after the first that has not expired.
+    // Read one key beyond the step's limit, to learn when the timer must fire next. Stop early at the first key that
+    // has not expired.
     let mut expiring = Vec::new();
     for indexed in index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
         let (expire_time, key) = indexed?;
@@ -58,7 +62,7 @@ pub(crate) fn remove_expired(
     }
     for (removed, (expire_time, key)) in expiring.into_iter().enumerate() {
         if expire_time > clock || removed == STEP_ENTRIES || budget.left() == 0 {
-            // An unfinished step continues after all timers that are already due.
+            // If expired entries remain, use the current time as the deadline, so that other due timers run first.
             next = Some(ExpiryTimer { earliest: expire_time, deadline: expire_time.max(clock) });
             break;
         }
@@ -74,8 +78,8 @@ pub(crate) fn remove_expired(
     Ok(())
 }
 
-/// True if an entry under `prefix` has expired and is not removed yet. To bound the work, this is also true while more
-/// than [`MAX_COMPARED_ENTRIES`] entries of the room wait for their removal.
+/// True if an entry whose key starts with `prefix` has expired but is still stored. The function checks at most
+/// [`MAX_COMPARED_ENTRIES`] expired entries. If the room has more expired entries than that, the function returns true.
 pub(crate) fn may_have_expired_under(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

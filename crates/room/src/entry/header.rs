@@ -14,7 +14,7 @@ pub struct StateLimits {
     pub max_entries: u64,
     /// Maximum total size of the keys, values and headers.
     pub max_bytes: u64,
-    /// Number of changes to keep.
+    /// Number of recent changes to entries that the room keeps.
     pub max_changes: u64,
     pub max_change_bytes: u64,
 }
@@ -30,7 +30,7 @@ impl Default for StateLimits {
     }
 }
 
-/// Totals and limits of a room's key-value state. A room that never had an entry has the default header.
+/// Totals and limits of a room's key-value state. A room that never had an entry uses the default values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StateHeader {
     /// Number of stored entries, including expired ones.
@@ -44,7 +44,8 @@ pub struct StateHeader {
     /// Revision of the newest change that was deleted, or 0 if none was. All later changes are stored.
     pub trimmed_to: Revision,
     pub limits: StateLimits,
-    /// Set whenever an entry has a time to live, and possibly for a while afterwards.
+    /// Timer that deletes expired entries. The timer is set while any entry has a time to live, and may stay set after
+    /// the last of those entries is gone.
     pub(crate) timer: Option<ExpiryTimer>,
 }
 
@@ -53,7 +54,8 @@ pub struct StateHeader {
 pub(crate) struct ExpiryTimer {
     /// No stored entry expires before this time. Scans of the expiry index start here, to skip RocksDB's tombstones.
     pub earliest: Timestamp,
-    /// The timer's deadline. It is later than `earliest` only while more entries have expired than one step removes.
+    /// Time at which the timer fires. Normally equals `earliest`. The deadline is later if the last run of the timer
+    /// could not remove all expired entries.
     pub deadline: Timestamp,
 }
 

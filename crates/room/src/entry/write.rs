@@ -39,8 +39,8 @@ impl EntryWrite {
         self.key.as_bytes().len() + self.condition.as_ref().map_or(0, EntryCondition::payload_bytes)
     }
 
-    /// Checks the condition and returns the present entry. An expired entry is removed first, so that watchers see it
-    /// expire before they see the write.
+    /// Checks the write's condition and returns the entry currently stored under the key. If that entry has expired,
+    /// removes the entry and returns `None`. Watchers thus see the expiry before they see the write.
     pub(super) fn begin(&self, state: &mut State<'_>) -> Result<Option<Entry>, ApplyError> {
         let EntryWrite { room, ref key, .. } = *self;
         state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
@@ -133,7 +133,8 @@ fn remove_from_totals_and_index(
     Ok(())
 }
 
-/// Refuses a write that makes the state grow beyond a limit. A room that is over a lowered limit can still shrink.
+/// Refuses a write that grows the room's key-value state beyond a limit. A room can already be over a limit if the
+/// limit was lowered. In that room, writes that do not grow the state are still allowed.
 fn check_limits(before: &StateHeader, after: &StateHeader) -> Result<(), Refusal> {
     let limits = after.limits;
     if after.entries > limits.max_entries.max(before.entries) {

@@ -9,8 +9,8 @@ use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
-    /// Returns the key prefix for the records of a room's deleted or renamed documents. Successive rooms with the same
-    /// name share the prefix.
+    /// Returns the key prefix for the records of a room's deleted or renamed documents. A room that is deleted and
+    /// recreated under the same name gets the same prefix.
     pub fn room_name_key_prefix(slot: Slot, project: &ProjectId, room: &RoomName) -> Vec<u8> {
         let mut names = Vec::with_capacity(6 + project.as_bytes().len() + room.as_bytes().len());
         names.extend_from_slice(&slot.0.to_be_bytes());
@@ -33,7 +33,8 @@ impl Keys {
         self.former_document(names, path, from)..key_after(self.former_document(names, path, u64::MAX))
     }
 
-    /// Returns the key of the record that counts the deleted or renamed documents of a room name.
+    /// Returns the key of the record that counts a room's deleted or renamed documents. `names` is the encoded project
+    /// and room name.
     pub fn departures(&self, names: &[u8]) -> Vec<u8> {
         let mut key = self.class(CLASS_DEPARTURE, names.len() + 8);
         key.extend_from_slice(names);
@@ -46,8 +47,7 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of the records of when documents were deleted or renamed, starting at record number
-    /// `from`.
+    /// Returns the key range of a room's records of document deletions and renames, starting at record number `from`.
     pub fn document_removals_range_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
         self.departure(names, from)..key_after(self.departure(names, u64::MAX))
     }

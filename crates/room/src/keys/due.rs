@@ -1,4 +1,4 @@
-//! Builds the keys of the due index, which lists all timers of a shard by deadline.
+//! Builds the keys of the timer index (the due index), which lists all timers of a shard by deadline.
 
 use conclave_types::{DocumentNumber, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
 
@@ -19,13 +19,13 @@ pub(crate) enum Due {
     Trim(RoomUid),
     /// State entries of a room may have expired.
     Entries(RoomUid),
-    /// The clocks of a deleted document have to be removed.
+    /// The Yjs clocks and versions of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
-    /// A request id has expired. Holds the storage key of the request, without the prefix that all request keys share
-    /// (key class 5).
+    /// A request id, stored to detect retries, has expired. The bytes are the request's storage key without the prefix
+    /// that all request keys share.
     Request(Vec<u8>),
-    /// Records of deleted or renamed documents may have expired. Holds the project and room name, encoded as in the
-    /// keys of those records (key class 8).
+    /// Records of deleted or renamed documents may have expired. The bytes are the project and room name, encoded as in
+    /// the keys of those records.
     Former(Vec<u8>),
 }
 
@@ -59,7 +59,8 @@ impl QueueTimer {
     }
 }
 
-/// Placeholder room id in the keys of timers that identify their target by name instead of by room id.
+/// Placeholder for the room id in a timer's key. Used by timers that belong to a request id or a room name instead of a
+/// room id.
 const NO_ROOM: RoomUid = RoomUid { slot: Slot(0), number: RoomNumber(0) };
 
 const DUE_LEASES: u8 = 1;

@@ -1,6 +1,7 @@
 //! Builds the storage keys of a room's key-value state.
 //!
-//! An entry's key ends the storage key and is not escaped, so the entries under a prefix form one range.
+//! The user's key is the last part of the storage key and is not escaped. So all entries whose keys share a prefix form
+//! one contiguous range.
 
 use std::ops::Range;
 
@@ -25,13 +26,15 @@ impl Keys {
         key
     }
 
-    /// Returns the range of the selected entries whose keys are greater than `after`.
+    /// Returns the key range of the entries that match `selector`. If `after` is set, the range includes only keys
+    /// greater than `after`.
     pub fn entries(&self, room: RoomUid, selector: &KeySelector, after: Option<&EntryKey>) -> Range<Vec<u8>> {
         let (first, end) = match selector {
             KeySelector::Key(key) => (self.entry(room, key), key_after(self.entry(room, key))),
             KeySelector::Prefix(prefix) => {
                 let first = self.entry_with(room, prefix.as_bytes());
-                // UTF-8 never contains the byte 0xff, so all keys with this prefix sort before this end.
+                // UTF-8 never contains the byte 0xff, so every key with the prefix sorts before the prefix followed by
+                // 0xff.
                 let end = [&first[..], &[0xff]].concat();
                 (first, end)
             }
@@ -73,7 +76,8 @@ impl Keys {
         key_after(self.entry_change(room, after))..self.all_of(room, Tag::EntryChange).end
     }
 
-    /// Returns the key of a written entry that is too large for its change record.
+    /// Returns the key under which a change stores the written entry, if the entry is too large to store inside the
+    /// change record.
     pub fn changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
         self.key_with_revision(room, Tag::ChangedEntry, revision)
     }

@@ -65,7 +65,8 @@ impl Keys {
         key_after(self.update(room, document, after))..self.local(room, document, LocalKind::ArchiveChunk as u8)
     }
 
-    /// Returns the key of one chunk of the version archive written when the document was compacted up to `upto`.
+    /// Returns the key of one chunk of a version archive, which holds the data of old document versions. `upto` is the
+    /// revision of the document compaction that wrote the archive.
     pub fn archive_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
         let mut key = self.local(room, document, LocalKind::ArchiveChunk as u8);
         key.extend_from_slice(&upto.0.to_be_bytes());
@@ -78,7 +79,8 @@ impl Keys {
         self.archive_chunk(room, document, upto, 0)..key_after(self.archive_chunk(room, document, upto, u32::MAX))
     }
 
-    /// Returns the key range of the version archives written by document compactions past `revision`, oldest first.
+    /// Returns the key range of the archives that hold the data of old document versions, oldest first. Includes only
+    /// archives from document compactions up to a revision above `revision`.
     pub fn archives_after(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Range<Vec<u8>> {
         key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end(room, document)
     }

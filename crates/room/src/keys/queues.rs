@@ -8,7 +8,7 @@ use super::{Keys, Tag, escape, parse_trailing_name, take, unescape};
 use crate::TableError;
 use crate::codec::{Record, damaged};
 
-/// A queue's number inside its room, from 1 in order of creation; never reused.
+/// Number of a queue within its room. Queues are numbered from 1 in order of creation, and a number is never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct QueueNumber(pub u32);
 
@@ -64,12 +64,14 @@ impl Keys {
         self.item_key_with_tag(room, Tag::Acked, queue, block)
     }
 
-    /// Returns the key of the pack of items that begins with item number `first`.
+    /// Returns the key of the delivery state of a pack (a batch of items stored together). `first` is the number of the
+    /// pack's first item.
     pub fn pack(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
         self.item_key_with_tag(room, Tag::Pack, queue, first)
     }
 
-    /// Returns the key that holds the item bodies of a pack.
+    /// Returns the key of the record that holds the bodies of a batch of items (a pack). `first` is the number of the
+    /// first item.
     pub fn bodies(&self, room: RoomUid, queue: QueueNumber, first: u64) -> Vec<u8> {
         self.item_key_with_tag(room, Tag::Bodies, queue, first)
     }
@@ -151,7 +153,7 @@ impl Keys {
         from..self.queue_key_range_with_tag(room, Tag::ForgetMessage, queue).end
     }
 
-    /// Parses the expiry time and message id from a key built by [`Self::forget_message`].
+    /// Parses the expiry time and message id from a key built by [`Self::message_id_expiry_key`].
     pub fn parse_message_id_expiry_key(&self, key: &[u8]) -> Result<(Timestamp, Vec<u8>), TableError> {
         let broken = || damaged("messages to forget", "key");
         let (_, mut rest) = self.parse_room_data(key)?;
@@ -207,8 +209,8 @@ impl Keys {
         from..to
     }
 
-    /// Returns the range from `first` to the end of its index, for keys that end with an item number: [`Self::ready`],
-    /// [`Self::in_flight`], [`Self::acked`], [`Self::grouped`], [`Self::pack`].
+    /// Returns the range of all keys from `first` on that differ from `first` only in the trailing item number. Works
+    /// for the keys of [`Self::ready`], [`Self::in_flight`], [`Self::acked`], [`Self::grouped`] and [`Self::pack`].
     pub fn range_to_end_of_index(first: Vec<u8>) -> Range<Vec<u8>> {
         let mut end = first[..first.len() - 8].to_vec();
         end.extend_from_slice(&[0xff; 9]);

@@ -1,4 +1,4 @@
-//! Archives the data that document versions need when document compaction replaces the base.
+//! Keeps old document versions readable after a document compaction.
 //!
 //! ```text
 //!       old base         version   version       new base
@@ -6,12 +6,15 @@
 //!          └── an archive: the old base, and the updates up to the last version ──┘
 //! ```
 //!
-//! A version is read from the preceding base plus the updates up to the version. Both are available until a newer base
-//! is written. At that point they are copied into one archive ([`VersionArchive`]) for all versions between the two bases. If
-//! there is no such version, no archive is written. So storage grows with the amount of editing, not with the number of
-//! versions, and archiving never has to parse a document.
+//! A document compaction merges a document's updates into one update, the base. Reading a version needs the last base
+//! before the version, and the updates from that base up to the version. The next compaction would delete both. So the
+//! compaction copies the old base and the updates into an archive ([`VersionArchive`]).
 //!
-//! Invariant: a version older than the base is contained in the first archive with a higher revision.
+//! All versions between the old and the new base share one archive. If no version lies between the two bases, the
+//! compaction writes no archive. Storage therefore grows with the amount of editing, not with the number of versions.
+//! Archiving only copies bytes and never parses a document.
+//!
+//! Invariant: a version older than the current base is in the first archive whose revision is above the version's.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{DocumentNumber, Revision, RoomUid};
@@ -59,8 +62,8 @@ impl Record for VersionArchive {
     }
 }
 
-/// Returns the writes that archive the data needed by document versions between the previous compaction and a new
-/// compaction up to revision `upto`.
+/// Returns the writes that keep document versions readable after a compaction up to revision `upto`. The writes archive
+/// the data of all versions created between the previous compaction and `upto`.
 pub(super) fn keep(
     reads: &dyn TableReads,
     keys: &Keys,
@@ -110,8 +113,8 @@ pub(crate) fn past(
     VersionArchive::decode(bytes.freeze())
 }
 
-/// Deletes archives that no version needs, until `writes` has `limit` entries. Returns true if all archives were
-/// checked.
+/// Appends deletions to `writes` for the archives that no document version needs. Stops when `writes` has `limit`
+/// entries. Returns true if all archives of the document were checked.
 pub(super) fn sweep(
     reads: &dyn TableReads,
     keys: &Keys,

@@ -1,4 +1,4 @@
-//! Stores the result of a document compaction: one merged update (the base), which replaces the previous one.
+//! Stores the result of a document compaction: one merged update (the base), which replaces the previous base.
 
 use std::collections::BTreeMap;
 
@@ -13,10 +13,12 @@ use crate::state::load;
 use crate::{TableError, TableReads, Writes};
 
 /// Returns the writes that store `base` as the document's new compacted state. `base` is the merge of all updates up to
-/// `upto`. Updates merged by the previous compaction are deleted. Updates merged by this compaction are kept until the
-/// next one. Data that document versions need is kept as long as those versions exist.
+/// revision `upto`. The writes delete the updates that the previous compaction merged. The updates that this compaction
+/// merged stay stored until the next compaction. Data that a document version needs stays stored as long as the version
+/// exists.
 ///
-/// `expected` is this replica's compaction state at the time when `base` was computed. Returns `None` in these cases:
+/// `expected` is the document's [`LocalHeader`] from the time when the caller computed `base`. Returns `None` in these
+/// cases:
 ///
 /// - The document was deleted.
 /// - Another compaction finished first.

@@ -1,7 +1,8 @@
 //! Removes the replica-local data of deleted documents, deleted versions and rooms that are being deleted.
 //!
-//! The sweep finds this data by scanning, not from a list. So it also works on a replica that was offline during the
-//! deletion or crashed between two steps.
+//! The sweep scans all local document data and checks whether its document or version still exists. The sweep needs no
+//! list of pending deletions. So the sweep also works on a replica that was offline during a deletion, or that crashed
+//! partway through a sweep.
 
 use conclave_types::{DocumentNumber, GroupId, RoomUid};
 
@@ -16,9 +17,9 @@ pub struct SweepCursor {
     document: DocumentNumber,
 }
 
-/// Runs one sweep step over the shard's documents, starting at `after` or at the first document. Returns the deletions
-/// and the next cursor, which is `None` once all documents were checked. A step checks at most `limit` documents and
-/// deletes at most `limit` keys.
+/// Checks some of the shard's documents for data that is no longer needed. Starts at the cursor `after`, or at the
+/// first document if `after` is `None`. Returns the deletions and the cursor for the next call. The returned cursor is
+/// `None` once all documents were checked. One call checks at most `limit` documents and deletes at most `limit` keys.
 pub fn sweep(
     reads: &dyn TableReads,
     group: GroupId,

@@ -1,8 +1,8 @@
-//! Deletes the messages that exceed the room's retention limits, oldest first, in bounded steps.
+//! Deletes the messages that exceed the room's retention limits, oldest first, in steps of limited size.
 //!
-//! If messages remain after a step, the next step is scheduled behind all timers that are already due. Trimming creates
-//! no revision, because watchers are not notified of it. A reader learns from `trimmed_to` which messages are no longer
-//! available.
+//! If a step leaves messages to delete, the next step runs after the other timers that are already due. Watchers are
+//! not notified of deleted messages, so trimming does not increase the room's revision. The log's `trimmed_to` field
+//! tells a reader up to which revision the messages are deleted.
 
 use conclave_types::{RoomUid, Timestamp};
 
@@ -13,7 +13,8 @@ use crate::keys::Keys;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Maximum number of one room's messages that one `Advance` deletes. Equals the usual `Advance` limit.
+/// Maximum number of messages that one `Advance` command (a run of due timers) deletes in one room. Equals the number
+/// of records that such a command usually may change.
 const STEP_MESSAGES: usize = 512;
 /// Maximum bytes of messages that one step reads.
 const STEP_BYTES: usize = 4 << 20;
@@ -39,8 +40,8 @@ pub(crate) fn trim(
     Ok(())
 }
 
-/// Removes messages from the log's totals until the log is within its limits or the step is full. Returns the keys to
-/// delete.
+/// Selects the oldest messages for deletion and returns their keys. Subtracts the messages from the counters in `log`.
+/// Stops when the log is within its limits, or after `most` messages or `STEP_BYTES` bytes.
 fn next_messages_to_trim(
     state: &State<'_>,
     room: RoomUid,

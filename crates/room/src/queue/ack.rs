@@ -1,7 +1,7 @@
 //! Acknowledges deliveries.
 //!
-//! The delivery id (item, attempt) is the fencing token. Lease deadlines are compared with the log entry's time, so all
-//! replicas agree. Invariant: an acked item is never delivered again.
+//! The delivery id (item, attempt) is the fencing token. Lease deadlines are compared with the timestamp in the Raft
+//! log entry, so all replicas agree on whether a lease has expired. Invariant: an acked item is never delivered again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -62,7 +62,7 @@ pub(crate) struct CheckedDeliveries {
     /// One result per delivery in the command. If a delivery is listed twice, only the first is
     /// [`DeliveryResult::Done`].
     pub results: Vec<DeliveryResult>,
-    /// The deliveries whose leases are still valid, as item number and lease.
+    /// Item number and lease of each delivery whose lease is still valid.
     pub current: Vec<(u64, Held)>,
 }
 
@@ -111,7 +111,8 @@ impl Held {
         }
     }
 
-    /// Returns the receive call that took the lease, or `None` for a packed item that is not leased.
+    /// Returns the receive call that took the lease. Returns `None` if `self` refers to an item in a shared record (a
+    /// pack) that has no lease.
     pub fn receiver(&self) -> Option<&Receiver> {
         match self {
             Held::Alone(in_flight) => Some(&in_flight.receiver),
@@ -119,14 +120,16 @@ impl Held {
         }
     }
 
-    /// Returns whether this consumer of the participant holds the lease, from a stream or a unary call.
+    /// True if the lease belongs to the consumer named `consumer` of `participant`. The consumer may have taken the
+    /// lease on a stream or in a unary call.
     pub fn belongs_to(&self, participant: &ParticipantName, consumer: &str) -> bool {
         let is_its = |receiver: &Receiver| receiver.belongs_to(participant, consumer);
         self.consumer() == consumer && self.receiver().is_some_and(is_its)
     }
 }
 
-/// Checks all deliveries before anything is changed. Refuses the whole command if the queue never issued one of them.
+/// Checks all delivery ids of a command without changing any state. Refuses the whole command if any id was never
+/// issued by the queue.
 pub(crate) fn check_deliveries(
     state: &mut State<'_>,
     queue: &Queue,
@@ -180,12 +183,16 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
     if let Some(history) = queue.history_of_waiting_item(state, item)? {
         return Ok(against(history.attempts, DeliveryResult::Stale));
     }
-    // The record of the acknowledgement has expired, or the item was removed in another way.
+    // The item is no longer in the queue. Either the record of its acknowledgement has expired, or the item was removed
+    // without an ack.
     Ok(DeliveryStatus::Known(DeliveryResult::Stale))
 }
 
-/// Returns the lease of an item, if any. Looks in the likeliest place first: the cache, then the records shared by
-/// several items (packs), then the item's own in-flight record.
+/// Returns the lease of an item, if any. Checks three places, the likeliest first:
+///
+/// - The cache of in-flight records.
+/// - The record that the item may share with other items (its pack).
+/// - The item's own in-flight record in storage.
 fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
     if let Some(in_flight) = state.cached_in_flight(room, number, item) {
@@ -222,7 +229,7 @@ impl Queue {
     }
 }
 
-/// Removes acknowledged items. Consecutive items of the same pack cause only one write of that pack.
+/// Removes acknowledged items. If consecutive items share a record (a pack), that record is written only once.
 fn remove_acked_items(state: &mut State<'_>, queue: &mut Queue, current: &[(u64, Held)]) -> Result<(), TableError> {
     let pack_of = |held: &Held| match held {
         Held::Alone(_) => None,

@@ -1,8 +1,8 @@
-//! Records recent acknowledgements, so that a retried ack can be distinguished from a stale ack.
+//! Records recent acknowledgements, so that the queue can tell a repeated ack from an ack that arrives too late.
 //!
-//! One record covers a block of consecutive item numbers. Most items are acknowledged in order and on the first
-//! attempt, so many acknowledgements share a record of a few bytes. The whole record expires a fixed time after its
-//! last acknowledgement.
+//! One record covers a block of consecutive item numbers. The record stores ranges of items that were acknowledged on
+//! the same attempt. Most items are acknowledged in order and on the first attempt, so a record usually needs only a
+//! few bytes. A record expires a fixed time after the last acknowledgement in its block.
 
 use conclave_types::Timestamp;
 use conclave_types::limits::ACK_RETENTION_MS;
@@ -13,7 +13,7 @@ use crate::codec::{Reader, Record, Writer};
 use crate::keys::QueueTimer;
 use crate::state::State;
 
-/// Number of items in a block.
+/// Number of consecutive item numbers that one acknowledgement record (a block) covers.
 const BLOCK_ITEMS: u64 = 128;
 
 /// Returns the number of the block that contains an item.
@@ -29,7 +29,8 @@ pub(crate) struct AckedBlock {
     runs: Vec<Run>,
 }
 
-/// Consecutive items that were acknowledged on the same attempt, as offsets in the block.
+/// Range of consecutive items that were acknowledged with the same attempt number. `first` is an offset within the
+/// block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Run {
     first: u8,
@@ -51,7 +52,8 @@ impl AckedBlock {
         (place < run.end()).then_some(run.attempt)
     }
 
-    /// Records the acknowledgement of an item of this block. An item that is already recorded keeps its attempt.
+    /// Records the acknowledgement of an item of this block. If the item is already recorded, its stored attempt number
+    /// is unchanged.
     pub fn add(&mut self, item: u64, attempt: u32, time: Timestamp) {
         self.time = self.time.max(time);
         if self.attempt_of(item).is_some() {

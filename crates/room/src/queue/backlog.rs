@@ -1,4 +1,5 @@
-//! Tracks the item counts of all queues of a shard in the shard header, so reading the totals takes one record.
+//! Sums the item counts of all queues of a shard. The sums are stored in the shard's header record, so one read returns
+//! them.
 
 use super::{QueueHeader, QueueStatus};
 use crate::TableError;

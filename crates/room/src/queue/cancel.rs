@@ -1,4 +1,4 @@
-//! Cancels items that are not leased. Their message ids can then be used again.
+//! Cancels items that are not leased. Senders can reuse the message ids of cancelled items.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -37,7 +37,7 @@ impl Apply for ConfigureQueue {
             return Err(Refusal::SameQueue.into());
         }
         // The new settings may allow deliveries that the old settings blocked, so wake the waiting consumers. If the
-        // lease limit per consumer was raised, consumers at the old limit are woken too.
+        // lease limit per consumer was raised, also wake the consumers that had reached the old limit.
         queue.wake();
         if queue.header.settings.consumer_limit() > most_before {
             state.emit(Effect::ConsumersFreed { room, queue: name.clone() });

@@ -1,11 +1,11 @@
 //! Tracks the leases of each consumer of a queue.
 //!
-//! A consumer with leases has a record with the number of leases and the ranges of their item numbers. When the
-//! consumer's stream starts, resumes or disconnects, only those ranges are scanned. So the cost depends on that
-//! consumer's leases, not on those of other consumers.
+//! Each consumer that holds leases has a record. The record stores the number of leases, and ranges that cover the
+//! leased item numbers. When the consumer's stream starts, resumes or disconnects, the queue scans only those ranges to
+//! find the consumer's leases. So the cost of the scan does not grow with the leases of other consumers.
 //!
-//! At feature level 1 the record has no ranges. After the level is raised, the first access to such a record adds the
-//! ranges to all consumer records of the queue.
+//! Records written at feature level 1 have no ranges. After the level is raised, the first access to a record without
+//! ranges adds the ranges to all consumer records of the queue.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,20 +24,20 @@ use crate::{Effect, TableError, Tables};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerRecord {
     pub leased: u64,
-    /// Time of the last receive. At feature level 1, the fields below stay empty.
+    /// Time of the consumer's last receive call. The fields after this one are empty at feature level 1.
     pub last_lease: Timestamp,
     /// Deadlines and durations of the consumer's most recently expired leases.
     pub losses: RecentLeaseDeadlines,
-    /// The item that one of the consumer's unary receive calls holds, if that item is [suspected](super::suspects) of
-    /// crashing a consumer.
+    /// Number of an item that is [suspected](super::suspects) of crashing a consumer and that this consumer leased in a
+    /// unary receive call. `None` if the consumer holds no such item.
     pub suspect: Option<u64>,
     /// Ranges that cover the numbers of the leased items. Empty if the leases were taken at feature level 1.
     pub items: ItemRanges,
 }
 
 impl ConsumerRecord {
-    /// Returns ranges of item numbers that cover the consumer's leases. If the record has no ranges, returns one range
-    /// that covers all leased items.
+    /// Returns ranges of item numbers that cover the consumer's leases. A record written at feature level 1 has no
+    /// ranges. For that record, returns one range that covers all leased items of the queue.
     pub fn ranges(&self, header: &QueueHeader) -> Vec<Range<u64>> {
         if self.items.is_empty() {
             std::iter::once(header.leased_from..header.last_item + 1).collect()
@@ -46,16 +46,16 @@ impl ConsumerRecord {
         }
     }
 
-    /// True if the consumer, which already holds leases, may also receive an item that is suspected of crashing a
-    /// consumer. Always false for a stream. True for a unary receive call unless another call already holds such an
-    /// item. Calls are treated more leniently, because they can come from different workers that share the consumer
+    /// True if this consumer, which already holds leases, may receive an item that is suspected of crashing a consumer.
+    /// A stream may not. A unary receive call may, unless another call of this consumer already holds a suspected item.
+    /// The rule for unary calls is looser because the calls can come from different workers that share the consumer
     /// name.
     pub fn may_receive_suspect(&self, is_stream: bool) -> bool {
         !is_stream && self.suspect.is_none()
     }
 }
 
-/// Marks the absence of an item. Item numbers start at 1.
+/// Encoded value that means "no item". Real item numbers start at 1.
 const NO_ITEM: u64 = 0;
 
 impl Record for ConsumerRecord {
@@ -84,7 +84,7 @@ impl Record for ConsumerRecord {
 }
 
 impl Queue {
-    /// Reads the record of a consumer. Returns none if the consumer holds nothing.
+    /// Reads the record of a consumer. Returns `None` if the consumer holds no lease.
     pub fn consumer(&self, state: &State<'_>, consumer: &str) -> Result<Option<ConsumerRecord>, TableError> {
         load(&state.overlay, &state.keys.consumer(self.room, self.number, consumer))
     }
@@ -93,8 +93,8 @@ impl Queue {
         state.overlay.put(state.keys.consumer(self.room, self.number, consumer), record.encode());
     }
 
-    /// Like [`Self::consumer`], but also upgrades an old record. From feature level 2 on, a record without ranges of
-    /// leased item numbers gets them before it is returned.
+    /// Reads a consumer's record, like [`Self::consumer`]. A record written at feature level 1 lacks the ranges of
+    /// leased item numbers. From feature level 2 on, this function first adds the missing ranges.
     fn consumer_with_lease_ranges(
         &self,
         state: &mut State<'_>,
@@ -132,8 +132,8 @@ impl Queue {
         let Some(record) = self.consumer_with_lease_ranges(state, consumer)? else { return Ok(Vec::new()) };
         let mut leases = Vec::new();
         for items in record.ranges(&self.header) {
-            // Several items can share one record (a pack), keyed by the first of them. That key may be below the start
-            // of this range.
+            // Several items can share one record (a pack), which is keyed by its first item number. The pack that holds
+            // the first item of this range may start before the range.
             let first = state.packed(self.room, self.number, items.start)?.map_or(items.start, |packed| packed.first);
             let found = self.leases_in_item_range(state, items, first)?.into_iter();
             leases.extend(found.filter(|(_, _, held)| held.consumer() == consumer).map(|(item, _, held)| (item, held)));
@@ -141,8 +141,8 @@ impl Queue {
         Ok(leases)
     }
 
-    /// Records that a consumer leased items. The caller has already stored the leases. `suspect` is set if a unary
-    /// receive call got an item that is suspected of crashing a consumer.
+    /// Adds newly leased items to their consumer's record. The caller has already stored the leases. `suspect` is the
+    /// number of an item that is suspected of crashing a consumer, if a unary receive call just leased that item.
     pub fn add_consumer_leases(
         &mut self,
         state: &mut State<'_>,

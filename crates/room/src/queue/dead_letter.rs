@@ -1,8 +1,8 @@
-//! Moves an item to the dead-letter queue, in the same commit as its final failure.
+//! Moves an item to the dead-letter queue, in the same transaction that records the item's final failure.
 //!
 //! A dead-letter queue is an ordinary queue of the room, so dead letters can be browsed, received and moved back. The
-//! queue is created on demand and accepts dead letters regardless of its limits. A dead letter is never dead-lettered
-//! again: after a failed delivery it stays in its queue.
+//! dead-letter queue is created on demand, and accepts dead letters even when it is full. A dead letter is never
+//! dead-lettered again: if its delivery fails, it stays in the dead-letter queue.
 
 use conclave_types::{QueueName, Revision};
 

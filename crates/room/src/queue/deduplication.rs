@@ -29,7 +29,8 @@ impl Queue {
         let forget_at = state.clock().plus_ms(window);
         let key = state.keys.message_id_key(self.room, self.number, message);
         if let Some(SentMessage { forget_at, .. }) = load(&state.overlay, &key)? {
-            // The previous record for this id has expired but was not deleted yet.
+            // This message id was used before, and its old record has expired but is still stored. Delete the old
+            // expiry key.
             state.overlay.delete(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message));
         }
         state.overlay.put(key, SentMessage { item, forget_at }.encode());
@@ -40,11 +41,12 @@ impl Queue {
         Ok(())
     }
 
-    /// Deletes the message ids of the given items, so the ids can be used again. `items` groups the item numbers by
-    /// send time.
+    /// Deletes the stored message ids of the given items, so that senders can reuse the ids. `items` groups the item
+    /// numbers by send time.
     ///
-    /// An id is found by its expiry time, computed as the send time plus the current deduplication window. If the
-    /// window was changed after the send, the id is not found and stays stored.
+    /// The function looks up each id by its expiry time, which it computes as the send time plus the current
+    /// deduplication window. If the window was changed after the send, the computed time is wrong and the id stays
+    /// stored.
     pub fn delete_message_ids_of_items(
         &mut self,
         state: &mut State<'_>,

@@ -1,9 +1,13 @@
-//! Deletes an empty queue. The name is free immediately.
+//! Deletes an empty queue. A new queue can use the name immediately.
 //!
-//! The queue's records of acknowledgements and message ids expire as usual. The queue's header record is removed when
-//! the last of those records has expired. Until then, watchers that reconnect to the room are notified of the deletion.
-//! Invariants: a queue's number is never reused, and a delivery id of a deleted queue never matches an item of a later
-//! queue.
+//! The deleted queue's records of acknowledgements and message ids expire as usual. The queue's header record is
+//! removed after the last of those records has expired. While the header record exists, watchers that reconnect to the
+//! room are notified of the deletion.
+//!
+//! Invariants:
+//!
+//! - A queue's number is never reused.
+//! - A delivery id of a deleted queue never matches an item of a later queue.
 
 use conclave_types::limits::ACK_RETENTION_MS;
 use conclave_types::{QueueName, RoomUid};
@@ -49,24 +53,25 @@ impl Apply for DeleteQueue {
         for timer in [QueueTimer::Leases, QueueTimer::Delayed, QueueTimer::Expiry] {
             queue.cancel_timer(state, timer);
         }
-        // Keep the deleted queue's header at least until this timer fires.
+        // A deleted queue's header record is removed when the queue has no timers left. Set a timer to keep the record
+        // for at least `ACK_RETENTION_MS`.
         queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACK_RETENTION_MS));
         state.emit(Effect::QueueDeleted { room, queue: name.clone() });
         Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
     }
 }
 
-/// Makes the automatic dead-letter queue of a deleted queue count towards the room's queue limit. Otherwise a client
-/// could leave any number of uncounted dead-letter queues behind by creating and deleting queues. Returns true if there
-/// was such a queue.
+/// Makes the automatically created dead-letter queue of a deleted queue count towards the room's queue limit. Without
+/// this rule, a client could bypass the limit by creating and deleting queues, each leaving a dead-letter queue behind.
+/// Returns true if the deleted queue had an uncounted dead-letter queue.
 fn count_dead_letter_queue_towards_limit(
     state: &mut State<'_>,
     room: RoomUid,
     name: &QueueName,
 ) -> Result<bool, TableError> {
     let heir = default_dead_letter_name(name)?;
-    // The dead-letter name is the queue's name, truncated to fit, plus `.dead`. For a name of maximum length that ends
-    // in `.dead`, that gives the same name again.
+    // A queue can be its own default dead-letter queue. The default name is the queue's name, truncated to fit, plus
+    // `.dead`. So a name of maximum length that already ends in `.dead` maps to itself.
     if heir == *name {
         return Ok(false);
     }

@@ -8,9 +8,9 @@ use crate::codec::{Reader, Record, Writer};
 
 /// Maximum number of failed deliveries stored per item. The newest are kept.
 pub(crate) const MAX_FAILURES: usize = 8;
-/// Initial time for which an item that may have crashed its consumer is delivered only on its own. The time doubles
-/// with each crash in which the item was one of several deliveries, because some items crash their consumer only after
-/// a while.
+/// Initial isolation time of an item that may have crashed its consumer. While an item is isolated, the queue delivers
+/// the item without any other item. The isolation time doubles after each crash in which the consumer held this item
+/// among others. The doubling catches items that crash their consumer only after long processing.
 const ISOLATION_MS: u64 = 10_000;
 
 /// Reason why an item was dead-lettered.
@@ -74,11 +74,11 @@ pub enum FailureKind {
     /// The consumer nacked the delivery.
     Nacked,
     Rejected,
-    /// The consumer crashed, and this item is taken to be the cause. Either the consumer held no other item, or this
-    /// item was already suspected of an earlier crash.
+    /// The consumer crashed, and the queue assumes that this item caused the crash. The queue assumes so if the
+    /// consumer held no other item, or if the item was already suspected of causing an earlier crash.
     ConsumerLost,
-    /// The consumer disconnected or crashed while it held several deliveries. Does not count as an attempt, because it
-    /// is unknown which of the items caused the crash.
+    /// The consumer disconnected or crashed while holding several items. The queue cannot tell which item caused the
+    /// crash, so this failure does not count towards the attempt limit.
     SharedLoss,
 }
 
@@ -122,19 +122,21 @@ impl Failure {
     }
 }
 
-/// Delivery history of an item. Stored as the value of the item's ready or delayed key.
+/// Delivery history of an item. While the item is ready or delayed, the history is the value of the item's key in the
+/// ready or delayed index.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DeliveryHistory {
-    /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer uses to settle it.
+    /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer includes in its ack or
+    /// nack.
     pub attempts: u32,
-    /// Number of deliveries that do not count as attempts: the consumer returned the item unprocessed, or crashed while
-    /// it held several items.
+    /// Number of deliveries that do not count towards the attempt limit. A delivery does not count if the consumer
+    /// returned the item unprocessed, or if the consumer crashed while holding several items.
     pub released: u32,
     pub failures: Vec<Failure>,
 }
 
-/// Tag that precedes the `released` count in the encoding. Each encoded failure starts with an attempt number, which is
-/// never 0, so the tag cannot be mistaken for a failure.
+/// Tag that precedes the `released` count in an encoded history. Each encoded failure starts with an attempt number,
+/// which is never 0. So the decoder can tell the tag from the start of a failure.
 const RELEASED: u32 = 0;
 
 impl DeliveryHistory {
@@ -143,19 +145,21 @@ impl DeliveryHistory {
         self.attempts.saturating_sub(self.released)
     }
 
-    /// True if the consumer crashed or disconnected during the last delivery, which the item may have caused.
+    /// True if the item may have crashed its consumer: the consumer crashed or disconnected during the item's last
+    /// failed delivery.
     pub fn is_suspect(&self) -> bool {
         let last = self.failures.last().map(|failure| failure.kind);
         matches!(last, Some(FailureKind::ConsumerLost | FailureKind::SharedLoss))
     }
 
-    /// Returns the number of stored failures in which the consumer crashed while it held several deliveries.
+    /// Counts the failures in this history in which the consumer crashed while holding several items.
     pub fn shared_losses(&self) -> usize {
         self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss).count()
     }
 
-    /// Returns the isolation time of an item that may have crashed its consumer. The item waits this long for an idle
-    /// consumer. A consumer that receives the item gets no other item for the same time.
+    /// Returns how long the queue isolates an item that may have crashed its consumer. For this long, the queue waits
+    /// for an idle consumer to receive the item. The consumer that receives the item gets no other item for the same
+    /// duration.
     pub fn isolation_ms(&self) -> u64 {
         ISOLATION_MS << self.shared_losses()
     }

@@ -19,11 +19,12 @@ use crate::keys::{Keys, QueueNumber, QueueTimer};
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Minimum interval between two scans of a queue's leases or of another time index. Each scan costs a log entry and
-/// perhaps a thousand reads, and deadlines are not guaranteed to the millisecond.
+/// Minimum interval between two scans of a queue's leases or of another time-ordered index. Each scan costs a Raft log
+/// entry and perhaps a thousand reads. The interval can delay an expiry, which is acceptable because deadlines are not
+/// guaranteed to the millisecond.
 const SPACING_MS: u64 = 20;
 
-/// Returns the time of the next scan of a time index whose earliest deadline is `head`.
+/// Returns when to scan a time-ordered index next. `head` is the earliest deadline in the index.
 fn next_scan(head: Timestamp, clock: Timestamp) -> Timestamp {
     if head <= clock { head } else { head.max(clock.plus_ms(SPACING_MS)) }
 }
@@ -33,13 +34,13 @@ fn next_scan(head: Timestamp, clock: Timestamp) -> Timestamp {
 pub(crate) struct ExpiredIndexEntries {
     /// Deadline, key and value of each entry, earliest first.
     pairs: VecDeque<(Timestamp, Bytes, Bytes)>,
-    /// Time of the next scan. Only valid after all entries were taken.
+    /// Time of the next scan of the index. The value is final only after `take` has returned `None`.
     pub next: Option<Timestamp>,
 }
 
 impl ExpiredIndexEntries {
-    /// Returns the next key and value, or `None` once the budget is spent. The caller charges the budget for each
-    /// entry.
+    /// Removes and returns the key and value of the next expired entry. Returns `None` if no entry is left or the
+    /// budget is spent. The caller must deduct each returned entry from the budget.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
         let (time, key, value) = self.pairs.pop_front()?;
         if budget.left() == 0 {
@@ -72,13 +73,15 @@ pub(crate) fn expired_index_entries(
     Ok(over)
 }
 
-/// Returns the time from which to scan a time-ordered index when its timer fires. The scan starts `SPACING_MS` before
-/// the timer's deadline, because the timer may be set that much later than the earliest entry.
+/// Returns the time at which to start scanning a time-ordered index after the index's timer has fired. The timer's
+/// deadline may be up to `SPACING_MS` later than the earliest entry. So the scan starts `SPACING_MS` before the
+/// deadline.
 pub(crate) fn scan_start(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
 
-/// Handles one fired timer of a queue. Returns true if participants can see a change, which is then part of `revision`.
+/// Handles one fired timer of a queue. Returns true if the timer caused a change that participants can see. A visible
+/// change is stored under `revision`.
 pub(crate) fn fire(
     state: &mut State<'_>,
     timer: QueueTimer,
@@ -118,7 +121,7 @@ pub(crate) fn fire(
 }
 
 struct Leases {
-    /// Expired leases, up to the budget.
+    /// Expired leases, as many as the command's work budget allows.
     over: Vec<LostLease>,
     /// The lowest item number that is still leased after this scan.
     first_left: Option<u64>,
@@ -150,12 +153,14 @@ impl Queue {
         Ok(is_seen)
     }
 
-    /// Scans all leases of the queue for expired ones. A queue has few leases.
+    /// Finds the expired leases by scanning all leases of the queue. A full scan is cheap, because a queue has few
+    /// leases.
     fn scan_leases(&self, state: &State<'_>, budget: &mut Budget) -> Result<Leases, TableError> {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
         let mut all = self.all_leases(state)?;
-        // At feature level 1, expired leases are handled in item order, and no two are attributed to the same crash.
+        // At feature level 1, the queue handles expired leases in item order, and treats each expired lease as a
+        // separate failure.
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
@@ -184,8 +189,10 @@ impl Queue {
         self.leases_in_item_range(state, items, first_pack)
     }
 
-    /// Like [`Self::all_leases`], for a range of items. Items can share a record (a pack), keyed by the first of them.
-    /// The scan of packs starts at `first_pack`, so every pack with an item of the range must begin there or later.
+    /// Returns the leases of the items in the range `items`, like [`Self::all_leases`].
+    ///
+    /// Several items can share one record (a pack), which is keyed by its first item number. That number may be below
+    /// `items.start`. `first_pack` must not be above the key of any pack that holds an item of the range.
     pub fn leases_in_item_range(
         &self,
         state: &State<'_>,
@@ -277,7 +284,7 @@ impl Queue {
         Ok(expired > 0)
     }
 
-    /// Deletes expired acknowledgement blocks in order, and stops at the first block that has not expired.
+    /// Deletes expired acknowledgement records in order of item number. Stops at the first record that has not expired.
     fn delete_expired_ack_records(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<(), TableError> {
         let clock = state.clock();
         let range = Keys::range_to_end_of_index(state.keys.acked(self.room, self.number, self.header.acked_from));

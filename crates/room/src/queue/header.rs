@@ -24,21 +24,21 @@ pub(crate) struct QueueHeader {
     pub last_item: u64,
     /// Bytes of all items as they were sent.
     pub bytes: u64,
-    /// Ready items that have their own key in the ready index, by priority.
+    /// Number of ready items for each priority. Excludes the items that `fresh` counts.
     pub levels: [Level; PRIORITIES],
-    /// Never-delivered items that are stored several to a record (a pack). No such pack begins below item number
-    /// `from`.
+    /// Number of never-delivered items that share a record (a pack) with other items. Scans for their packs start at
+    /// item number `fresh.from`.
     pub fresh: Level,
     pub leased: u64,
     /// Number of items whose delay has not ended.
     pub delayed: u64,
-    /// Items that may have crashed their consumer, in delivery order. They count as delayed, but an idle consumer may
-    /// receive one before its delay ends.
+    /// Items that may have crashed their consumer, in delivery order. `delayed` includes these items. An idle consumer
+    /// may receive one of these items before the item's delay ends.
     pub suspects: Vec<Suspect>,
     /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,
-    /// Lower bounds for in-flight items and for acknowledgement records. Scans begin at these bounds to skip the
-    /// tombstones of deleted records.
+    /// No leased item has a number below `leased_from`. No acknowledgement record has a block number below
+    /// `acked_from`. Scans start at these numbers to skip the tombstones of deleted records.
     pub leased_from: u64,
     pub acked_from: u64,
     /// Deadline of each of the queue's timers, or `None` if that timer is not set.
@@ -61,11 +61,11 @@ pub(crate) enum QueueStatus {
     Deleted = 2,
 }
 
-/// Ready items of one priority.
+/// Count of the ready items of one priority, and the item number at which to start scanning for them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Level {
     pub count: u64,
-    /// Lower bound for the numbers of these items.
+    /// No counted item has a number below this one. Scans start here.
     pub from: u64,
 }
 
@@ -96,7 +96,7 @@ impl QueueTotals {
     }
 }
 
-/// Event counts from which rates are computed.
+/// Numbers of items sent, delivered and acknowledged in one time window, from which the queue's rates are computed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Flow {
     pub sent: u64,
@@ -104,7 +104,8 @@ pub(crate) struct Flow {
     pub acked: u64,
 }
 
-/// Event counts of the current and the previous time window on the applied clock. No longer history is stored.
+/// Counts of sent, delivered and acknowledged items in the current and the previous time window. The windows follow the
+/// shard's clock. Older windows are not stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Meter {
     stretch: u64,
@@ -112,7 +113,8 @@ pub(crate) struct Meter {
     last: Flow,
 }
 
-/// Length of a rate window: long enough for stable rates, and short enough for recent ones.
+/// Length of the time window over which a queue's rates are measured. A shorter window would make the rates noisy, and
+/// a longer window would make them lag.
 pub(crate) const METER_MS: u64 = 10_000;
 
 impl Meter {

@@ -7,7 +7,8 @@ use super::delivery_history::{DeadLetter, DeliveryHistory};
 use crate::codec::{Reader, Record, Writer, varint_bytes};
 use crate::{Receiver, TableError};
 
-/// Stored content and options of an item. Written once, and only for an item that is not in a [pack](super::pack).
+/// Stored content and options of an item. The record is written once. An item that shares a record with others (a
+/// [pack](super::pack)) has no `Item` record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Item {
     pub sender: ParticipantName,
@@ -24,8 +25,8 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// True if the item has a priority, an expiry time or a group. Each of those affects the item's index keys, so
-    /// removing such an item requires reading its record first.
+    /// True if the item has a priority, an expiry time or a group. The keys that index an item contain these options.
+    /// So code that removes an item with options must first read the item's record to find the keys.
     pub fn has_options(&self) -> bool {
         self.priority != 0 || self.expires.is_some() || self.group.is_some()
     }
@@ -41,8 +42,8 @@ const HAS_DEAD_LETTER: u8 = 4;
 
 impl Record for Item {
     const NAME: &'static str = "item";
-    /// Version 2 added priority, time to live, group and dead-letter history. Since version 3, never-delivered items
-    /// without options are stored in packs instead.
+    /// Format version 2 added priority, time to live, group and dead-letter history. Since version 3, a new item
+    /// without options has no `Item` record, and shares a record (a pack) with other items.
     const VERSION: u8 = 3;
 
     fn write(&self, writer: &mut Writer) {
@@ -116,13 +117,14 @@ impl InFlight {
     }
 }
 
-/// Records on a lease whether the consumer's client has disconnected. This determines the kind of failure if the lease
-/// ends without an ack. The numeric values are stored on disk. Feature level 1 only uses 0.
+/// Flag on a lease that records whether the consumer's client has disconnected. If the lease ends without an ack, the
+/// flag determines the [`FailureKind`](super::FailureKind). The numeric values are stored on disk. At feature level 1
+/// the value is always 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum LossMark {
     #[default]
     Unmarked = 0,
-    /// The client disconnected. If it turns out to have crashed, this delivery's item is taken to be the cause.
+    /// The client disconnected. If the client turns out to have crashed, the queue blames the crash on this item.
     Lost = 1,
     /// The client disconnected while its consumer held several deliveries.
     SharedLoss = 2,
@@ -132,12 +134,12 @@ const RECEIVER_UNNAMED: u8 = 1;
 const RECEIVER_SESSION: u8 = 2;
 const RECEIVER_REQUEST: u8 = 3;
 const RECEIVER_CONSUMER: u8 = 4;
-/// Mask of the bits that hold the kind of receiver. The other bits of the byte hold the [`LossMark`] and the
-/// `HAS_LEASE_MS` flag.
+/// Bit mask for the kind of [`Receiver`] in the first byte that `write_receiver` writes. The other bits of that byte
+/// hold the [`LossMark`] and the `HAS_LEASE_MS` flag.
 const RECEIVER_KIND: u8 = 0x0f;
 const LOSS_MARK: u8 = 0x70;
 const LOSS_MARK_SHIFT: u32 = 4;
-/// Flag that is set if the lease duration follows this byte.
+/// Bit in the byte that encodes the kind of receiver. The bit is set if the lease duration follows that byte.
 const HAS_LEASE_MS: u8 = 0x80;
 
 impl Record for InFlight {
@@ -164,8 +166,8 @@ impl Record for InFlight {
     }
 }
 
-/// Writes three fields of a lease: the receive call that took it, whether its client has disconnected, and its
-/// duration.
+/// Encodes three fields of a lease: the receive call that took the lease, whether the consumer's client has
+/// disconnected, and the lease duration.
 pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms: u64, writer: &mut Writer) {
     let kind = match receiver {
         Receiver::Unnamed => RECEIVER_UNNAMED,
@@ -192,7 +194,7 @@ pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms:
     }
 }
 
-/// Reads what [`write_receiver`] wrote.
+/// Decodes the three lease fields that [`write_receiver`] encodes.
 pub(super) fn read_receiver(reader: &mut Reader) -> Result<(Receiver, LossMark, u64), TableError> {
     let byte = reader.u8()?;
     let loss_mark = match (byte & LOSS_MARK) >> LOSS_MARK_SHIFT {

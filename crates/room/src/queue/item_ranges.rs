@@ -1,15 +1,15 @@
-//! A bounded list of ranges that covers a set of item numbers.
+//! A list of ranges that covers a set of item numbers, with a limit on the number of ranges.
 //!
-//! If a set needs too many ranges, the two ranges with the smallest gap are merged. So the list may also cover items
-//! outside the set.
+//! If a set needs too many ranges, the two ranges with the smallest gap are merged. The merged range also covers the
+//! gap, so the list may cover item numbers that are not in the set.
 
 use std::ops::Range;
 
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 
-/// Maximum number of ranges. The list must stay short, because it is rewritten whenever its consumer leases or
-/// acknowledges an item.
+/// Maximum number of ranges. The list is part of a consumer's record, which is rewritten on every lease and every ack,
+/// so the list must stay short.
 const MAX_RANGES: usize = 16;
 
 /// Ascending ranges of item numbers, with a gap between any two.

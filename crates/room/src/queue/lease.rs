@@ -1,16 +1,16 @@
-//! Leases ready items to a receiver, by priority and oldest first.
+//! Leases ready items to a consumer, by priority and oldest first.
 //!
-//! A retried receive gets the deliveries that it still holds, with the same attempt numbers, so a lost reply causes no
-//! second delivery. A receive is identified by its session and sequence number, or by its request id. The outcome of a
-//! receive contains item bodies, so it is not stored for retries. Instead, every receive with a request id first
-//! searches the stored leases for that id. Invariant: an item has at most one lease, and each new lease has a higher
-//! attempt number.
+//! When a client retries a receive call, the client gets the deliveries that the first call still holds, with the same
+//! attempt numbers. So a lost reply causes no second delivery. A receive call is identified by its session and sequence
+//! number, or by its request id. The outcome of a receive call contains item bodies and is too large to store for
+//! retries. Instead, each lease stores the id of its receive call, and every call with a request id first searches the
+//! leases for that id. Invariant: an item has at most one lease, and each new lease has a higher attempt number.
 //!
-//! A receive with `take` (at most once) creates no lease and deletes the delivered items.
+//! A receive call with `take` (at-most-once delivery) creates no lease and deletes the delivered items.
 //!
 //! An item that is [suspected](super::suspects) of crashing a consumer is delivered without any other item. A stream
-//! gets such an item only if its consumer holds no delivery. A unary receive call gets one unless another call of the
-//! same consumer already holds one.
+//! gets a suspected item only if the stream's consumer holds no delivery. A unary receive call gets a suspected item
+//! only if no other call of the same consumer holds a suspected item.
 
 use std::sync::Arc;
 
@@ -28,16 +28,17 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveredItem, Outcome, Receiver, TableError, TableReads};
 
-/// Limit on the item bytes in one lease, except that a single item always fits. With headers and failure histories, the
-/// response stays below the default 4 MiB limit of gRPC clients. All replicas must use the same value.
+/// Maximum total size of the items that one lease command delivers. A single larger item is still delivered. The limit
+/// leaves space for item headers and failure histories within the default 4 MiB message limit of gRPC clients. All
+/// replicas must use the same value.
 const MAX_LEASE_BYTES: usize = 704 << 10;
-/// Limit on the item bytes that one unary receive call leases, from feature level 2 on. It is higher than
-/// `MAX_LEASE_BYTES`, with which a consumer that receives large items call by call could not keep up with the sender.
+/// Maximum total size of the items that one unary receive call leases, from feature level 2 on. With the lower
+/// `MAX_LEASE_BYTES`, a consumer that receives large items by unary calls could not keep up with the sender.
 const MAX_CALL_BYTES: usize = 2 << 20;
 /// Maximum number of expired items that one lease command deletes. The expiry timer deletes the rest.
 const MAX_EXPIRED: usize = 256;
 
-/// Leases ready items to a consumer. Proposed by the host for the consumer.
+/// Leases ready items to a consumer. The host proposes this command on behalf of the consumer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaseItems {
     pub room: RoomUid,
@@ -106,8 +107,8 @@ impl LeaseItems {
         Ok(most as usize)
     }
 
-    /// Returns the number of items that are suspected of crashing a consumer, or 0 if this consumer may not receive
-    /// such an item now.
+    /// Returns the number of items in the queue that are suspected of crashing a consumer. Returns 0 if this command's
+    /// consumer may not receive a suspected item now.
     fn receivable_suspect_item_count(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
@@ -126,13 +127,15 @@ impl LeaseItems {
         self.window > 0
     }
 
-    /// Returns the outcome of a lease command that changed nothing visible, with the room's current revision.
+    /// Builds the outcome of a lease command that created no new lease. The outcome carries the room's current
+    /// revision.
     fn unchanged(&self, state: &mut State<'_>, deliveries: Vec<DeliveredItem>) -> Result<Outcome, TableError> {
         let revision = state.revision(self.room)?;
         Ok(Outcome::Leased { deliveries, revision })
     }
 
-    /// Returns the unexpired deliveries that this receiver leased earlier. Scans the in-flight records, which are few.
+    /// Returns the deliveries that an earlier attempt of this receive call leased, unless their leases have expired.
+    /// Scans all leases of the queue, because a queue has few leases.
     fn held(&self, state: &State<'_>, queue: &Queue) -> Result<Vec<DeliveredItem>, TableError> {
         let (mut held, mut reader, clock) = (Vec::new(), ItemReader::default(), state.clock());
         if queue.header.leased == 0 {
@@ -248,13 +251,17 @@ struct LeaseLimits {
 /// An item that was selected for delivery and removed from the waiting items.
 struct Chosen {
     ready_item: ReadyItem,
-    /// The item's content. Not read (`None`) if the item shares a record with others (a pack) and no client waits for
-    /// the outcome on this replica. Another replica then sends the item to the consumer.
+    /// The item's content, or `None` if the content was not read. The read is skipped if the item shares a record (a
+    /// pack) and no client waits for this replica's outcome. The consumer gets the content from the replica that it is
+    /// waiting for.
     item: Option<Item>,
 }
 
-/// Selects the next ready items for delivery, up to the item and byte limits, and deletes expired items on the way.
-/// Selected items that share a record (a pack) are also put under `lease` here, or deleted if `lease` is `None`.
+/// Selects the next ready items for delivery, up to the item and byte limits. Deletes any expired items that the search
+/// finds.
+///
+/// Some selected items share a record (a pack) with other items. This function also adds those items to `lease`, or
+/// deletes them if `lease` is `None`.
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
@@ -278,8 +285,8 @@ fn choose(
                 state.endings.expiries += 1;
                 expired += 1;
                 if over.group.is_some() {
-                    // Deleting the expired item made the next item of its group ready. That item may sort before the
-                    // rest of this scan, so start a new scan.
+                    // Deleting the expired item made the next item of the same group ready. The newly ready item may
+                    // come before the remaining items of this scan, so start a new scan.
                     break;
                 }
                 continue;
@@ -302,8 +309,8 @@ fn choose(
             chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack),
             lease,
         )?;
-        // Scan again only if this scan deleted expired items. Only then can more items be delivered: those further back
-        // in the queue, or the next item of an expired item's group.
+        // Scan again only if this scan deleted expired items. A deleted item leaves space for an item further back in
+        // the queue, and makes the next item of its group ready.
         if expired == 0 {
             break;
         }

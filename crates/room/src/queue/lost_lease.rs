@@ -1,16 +1,20 @@
-//! Determines why the lease of a delivery expired.
+//! Decides whether a lease expired because its consumer crashed.
 //!
-//! A worker that crashes loses all of its deliveries, and any of their items may have caused the crash. The leases then
-//! expire at different times, because each was taken or extended at a different moment before the crash. A delivery
-//! rarely uses more than half of its lease, so each lease was probably taken or extended less than half its duration
-//! before the crash. Two leases of one consumer are therefore attributed to the same crash if their deadlines are at
-//! most half of the shorter lease apart. This is called a shared loss and does not count as an attempt. A lease that
-//! expires alone counts as a failed attempt.
+//! A worker that crashes loses all of its deliveries, and any of the delivered items may have caused the crash. The
+//! worker's leases expire at different times, because the worker took or extended them at different times.
+//!
+//! Processing an item rarely takes more than half of the lease duration. So at the time of the crash, each lease was
+//! probably less than half used, and the deadlines lie close together. This module assumes one crash if two deadlines
+//! of a consumer differ by at most half of the shorter lease duration. For example, two 30-second leases belong to one
+//! crash if they expire within 15 seconds of each other.
+//!
+//! Leases lost in one crash (a shared loss) do not count towards the items' attempt limit. A lease that expires alone
+//! counts as a failed attempt.
 //!
 //! Each lease stores its own duration, because workers that share a consumer name may use durations from seconds to
 //! hours.
 //!
-//! Leases of streams carry a [`LossMark`] if the host reported that the client disconnected.
+//! If the host reports that a stream's client disconnected, each lease of the stream records this in a [`LossMark`].
 
 use std::collections::BTreeMap;
 
@@ -22,8 +26,8 @@ use crate::TableError;
 use crate::codec::{Reader, Writer};
 use crate::state::State;
 
-/// Maximum length of a [`RecentLeaseDeadlines`] list. The list must stay short, because it is rewritten whenever its consumer
-/// leases or acknowledges an item.
+/// Maximum length of a [`RecentLeaseDeadlines`] list. The list is part of a consumer's record, which is rewritten on
+/// every lease and every ack, so the list must stay short.
 const MAX_LEASE_ENDS: usize = 8;
 
 /// A lease that expired.
@@ -31,7 +35,7 @@ pub(crate) struct LostLease {
     pub item: u64,
     pub deadline: Timestamp,
     pub held: Held,
-    /// True if the consumer has a lease with a later deadline that was probably lost in the same crash.
+    /// True if the same consumer holds another lease that expires later and was probably lost in the same crash.
     pub is_close_to_later: bool,
 }
 
@@ -48,8 +52,8 @@ impl LeaseDeadline {
         other.deadline.since_ms(self.deadline).max(self.deadline.since_ms(other.deadline))
     }
 
-    /// True if the deadlines are at most half of the shorter lease apart. Always false for a lease taken at feature
-    /// level 1, where every expired lease counts as a failed attempt.
+    /// True if the two deadlines differ by at most half of the shorter lease duration. Always false if either lease was
+    /// taken at feature level 1. At that level, every expired lease counts as a failed attempt.
     fn may_be_from_same_crash(&self, other: &LeaseDeadline) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
         shorter_ms > 0 && self.distance_ms(other) <= shorter_ms / 2
@@ -60,8 +64,8 @@ impl LeaseDeadline {
     }
 }
 
-/// Deadlines and durations of a consumer's leases, kept to decide whether a further lease expired because of the same
-/// crash. The durations in the list are strictly decreasing.
+/// Deadlines and durations of some of a consumer's leases. The queue compares each expired lease with this list to
+/// detect leases that were lost in the same crash. The list is sorted by strictly decreasing duration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RecentLeaseDeadlines(Vec<LeaseDeadline>);
 
@@ -70,12 +74,14 @@ impl RecentLeaseDeadlines {
         self.0.is_empty()
     }
 
-    /// Adds a lease. Returns true if its deadline is so close to that of a lease added earlier that both were probably
-    /// lost in one crash. Leases must be added in the order of their deadlines, ascending or descending.
+    /// Adds a lease to the list. Returns true if the new lease and a previously added lease were probably lost in the
+    /// same crash, judging by their deadlines. The caller must add leases in the order of their deadlines, ascending or
+    /// descending.
     pub fn add(&mut self, end: LeaseDeadline) -> bool {
         let is_close = self.0.iter().any(|other| other.may_be_from_same_crash(&end));
-        // Deadlines are added in order, so every future deadline is nearer to `end` than to the stored ones. A stored
-        // lease can therefore only match where `end` does not if its duration, and so its tolerance, is longer.
+        // Remove the stored leases that `end` makes redundant. Deadlines arrive in order, so each future deadline is
+        // closer to `end` than to any stored lease. A stored lease stays useful only if it has a longer duration than
+        // `end`, because a longer lease matches deadlines that are further away.
         self.0.retain(|other| other.lease_ms > end.lease_ms && other.distance_ms(&end) <= other.lease_ms / 2);
         self.0.truncate(MAX_LEASE_ENDS - 1);
         self.0.push(end);
@@ -96,8 +102,8 @@ impl RecentLeaseDeadlines {
     }
 }
 
-/// Returns for each lease whether it was probably lost in the same crash as a lease of the same consumer with a later
-/// deadline. The leases must be sorted by deadline.
+/// Returns one flag for each lease. The flag is true if the lease's consumer also holds a later-expiring lease that was
+/// probably lost in the same crash. `leases` must be sorted by deadline.
 pub(crate) fn lost_together_with_later_lease(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
     let mut later: BTreeMap<&str, RecentLeaseDeadlines> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());
@@ -109,13 +115,14 @@ pub(crate) fn lost_together_with_later_lease(leases: &[(u64, Timestamp, Held)]) 
     are_close
 }
 
-/// Returns the duration to store with a lease, which is 0 at feature level 1.
+/// Returns the lease duration to store: `lease_ms` from feature level 2 on, and 0 at feature level 1.
 pub(crate) fn stored_lease_ms(level: FeatureLevel, lease_ms: u64) -> u64 {
     if level < FeatureLevel(2) { 0 } else { lease_ms }
 }
 
 impl Queue {
-    /// Records an expired lease and returns the kind of failure. A consumer's leases must be passed in deadline order.
+    /// Adds an expired lease to its consumer's record, and returns why the delivery failed. The caller must pass each
+    /// consumer's leases in deadline order.
     pub fn record_expired_lease(&self, state: &mut State<'_>, lease: &LostLease) -> Result<FailureKind, TableError> {
         if state.level < FeatureLevel(2) {
             return Ok(FailureKind::LeaseEnded);

@@ -1,9 +1,9 @@
-//! Moves ready items to another queue, or dead letters back to their original queues. The bodies move in the same
-//! commit.
+//! Moves ready items to another queue, or dead letters back to their original queues. The item bodies move in the same
+//! transaction.
 //!
-//! If the command names a destination, the move is treated like a send: a closed or full queue refuses all items.
-//! Without a destination, each dead letter returns to its original queue (a redrive). A dead letter stays where it is
-//! if that queue is closed or full, and no item is dropped to make space.
+//! If the command names a destination queue, the move is treated like a send: a closed or full destination refuses all
+//! items. If the command names no destination, each dead letter returns to its original queue (a redrive). A redrive
+//! skips a dead letter whose original queue is closed or full. A redrive never drops items to make space.
 
 use conclave_types::{QueueName, Revision, RoomUid};
 
@@ -15,7 +15,8 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
-/// Maximum number of unmovable items that one command skips while it moves dead letters back to their original queues.
+/// Maximum number of items that one command skips while returning dead letters to their original queues. The command
+/// skips an item that is not a dead letter, or whose original queue refuses it.
 const MAX_SKIPPED_ITEMS: usize = 1_024;
 /// Limit on the item bytes that one command moves.
 const MAX_MOVED_BYTES: usize = 1 << 20;
@@ -148,7 +149,8 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
     Ok(result)
 }
 
-/// Opens a destination queue, and creates it if missing, because a dead letter's original queue may have been deleted.
+/// Opens the destination queue of a move. Creates the queue if it is missing: a dead letter's original queue may have
+/// been deleted, for example.
 fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
     let target = Queue::find_or_begin(state, room, name)?;
     match target.header.settings.state {
@@ -161,8 +163,8 @@ impl Queue {
     /// Appends an item from another queue to this queue.
     fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|expiries| state.clock().plus_ms(expiries));
-        // A moved item keeps its expiry time, capped by this queue's retention. A dead letter gets a new expiry time
-        // from this queue's retention.
+        // A moved item keeps its expiry time, unless this queue's retention period ends earlier. A moved dead letter
+        // loses its expiry time, and expires when this queue's retention period ends.
         let (group, expires) = match item.dead {
             Some(dead) => (dead.group, kept_to),
             None => (item.group, item.expires.into_iter().chain(kept_to).min()),

@@ -9,11 +9,11 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
-/// Minimum delay before an item whose consumer crashed is redelivered. The delay lets later items go first, even if the
-/// queue has no backoff.
+/// Minimum delay before the queue redelivers an item whose consumer crashed. During the delay, consumers receive the
+/// items behind it, even if the queue has no retry backoff.
 const LOST_WAIT_MS: u64 = 1_000;
 
-/// Returns deliveries that failed to their queue.
+/// Nacks deliveries: ends their leases and returns their items to the queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NackDeliveries {
     pub room: RoomUid,
@@ -81,9 +81,9 @@ impl Queue {
         let InFlight { consumer, has_options, mut history, .. } = in_flight;
         let FailedDelivery { kind, reason, delay_ms } = failed;
         let kind = match kind {
-            // A crash with several deliveries normally counts as an attempt for none of them. Count it once the item's
-            // history is full of such crashes. Otherwise an item that is never delivered on its own would be retried
-            // forever.
+            // When a consumer crashes while holding several items, the crash normally does not count towards any item's
+            // attempt limit. But count the crash if the item's history already holds `MAX_FAILURES` crashes of this
+            // kind. Without this rule, an item that is always delivered with other items could be retried forever.
             FailureKind::SharedLoss if history.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
             kind => kind,
         };

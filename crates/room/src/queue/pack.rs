@@ -1,12 +1,12 @@
-//! Defines packs, which store many items without options in two records.
+//! Defines packs. A pack stores a batch of items in two records, instead of in separate records for each item.
 //!
-//! Items without options that are sent in one log entry form a pack. One record holds their bodies and is written once.
-//! A second, small record tracks which items were never delivered and which are leased. So a hundred sends cost two
-//! puts, and a hundred deliveries to one receiver cost one put.
+//! A pack holds items that were sent in the same log entry and have no priority, delay, expiry time or group. One
+//! record holds the item bodies and is written once. A second, small record tracks which items were never delivered and
+//! which are leased. So a hundred sends cost two puts, and a hundred deliveries to one receive call cost one put.
 //!
-//! Nearly all items wait, are leased once and are acknowledged, all within their pack. In any other case the item is
-//! moved out of the pack into its own record ([`super::packed`]). Invariant: a pack has at least one waiting or leased
-//! item. Both records are deleted with the last item.
+//! Nearly all items are delivered once and acknowledged, and never leave their pack. If anything else happens to an
+//! item, such as a failed delivery, the item moves into its own record ([`super::packed`]). Invariant: a pack has at
+//! least one waiting or leased item. Both records of a pack are deleted when its last item is removed.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,16 +19,18 @@ use super::{DeliveryHistory, InFlight, Item};
 use crate::codec::{Reader, Record, Writer};
 use crate::{Receiver, TableError};
 
-/// Maximum number of items in a pack. Equals the limit of one receive and the number of bits in [`IndexSet`].
+/// Maximum number of items in a pack. Equals the maximum number of items per receive call, and the number of bits in
+/// [`IndexSet`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
-/// Attempt number of every leased item in a pack. An item leaves its pack when its first delivery fails, so there is
-/// never a second attempt.
+/// Attempt number of every leased item in a pack. An item moves out of its pack when its first delivery fails, so a
+/// pack never holds an item on a later attempt.
 pub(crate) const FIRST_ATTEMPT: u32 = 1;
-/// Size at which a pack accepts no more items. The bodies of a pack's items share one record, so receiving one item
-/// reads all of them.
+/// Maximum total size of the items that are stored together in one record (a pack). The limit is low because receiving
+/// one item reads the whole record.
 const MAX_PACK_BYTES: usize = 32 << 10;
 
-/// Set of items of a pack, as a bitmap of their indices.
+/// Set of items within one pack (a batch of items stored together). Bit `n` is set if the set contains the item at
+/// index `n`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct IndexSet(u128);
 
@@ -112,7 +114,7 @@ impl IndexSet {
     }
 }
 
-/// Delivery state of the items of a pack.
+/// Delivery state of a pack: a batch of items that are stored together in one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pack {
     /// Bytes of each item as it was sent.
@@ -123,13 +125,14 @@ pub(crate) struct Pack {
     pub leases: Vec<PackLease>,
 }
 
-/// Lease that one receiver holds on items of a pack, for their first delivery.
+/// Lease that one receive call holds on some items of a pack (a batch of items in one record). The lease always belongs
+/// to the items' first delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PackLease {
     pub places: IndexSet,
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
-    /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
+    /// Duration of the lease, as set by the receive call or the last extension. Always 0 at feature level 1.
     pub lease_ms: u64,
     pub consumer: Arc<str>,
     pub receiver: Receiver,
@@ -198,7 +201,8 @@ impl Pack {
         }
     }
 
-    /// Adds a lease, merging it with an existing lease that differs only in its items.
+    /// Adds a lease to the pack. If an existing lease is equal except for its items, adds the items to the existing
+    /// lease instead.
     pub fn lease(&mut self, lease: PackLease) {
         let same = |other: &&mut PackLease| {
             other.deadline == lease.deadline
@@ -265,12 +269,13 @@ impl Record for Pack {
     }
 }
 
-/// The bodies of all items of a pack as they were sent, including items that have since left the pack.
+/// Bodies of a batch of items that are stored together (a pack). The record is never rewritten, so it also holds the
+/// bodies of items that were acknowledged or moved out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bodies {
     sender: ParticipantName,
     send_time: Timestamp,
-    /// Each body with the revision of the command that sent it.
+    /// Body of each item, with the revision at which the item was sent.
     items: Vec<(Revision, Bytes)>,
 }
 
@@ -293,7 +298,7 @@ impl Bodies {
 impl Record for Bodies {
     const NAME: &'static str = "bodies of items";
 
-    /// Writes the same format as [`OpenPack`].
+    /// Writes the same encoding that [`OpenPack`] builds item by item.
     fn write(&self, writer: &mut Writer) {
         write_sender_and_send_time(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
@@ -325,8 +330,8 @@ fn write_item_revision_and_body(before: Revision, revision: Revision, item: &[u8
     writer.bytes(item);
 }
 
-/// A pack (several items stored together) that one command, or a series of consecutive sends, is still filling. Bodies
-/// are encoded as they are added.
+/// A record of several items (a pack) that is still being filled in memory. The items come from one command or from
+/// consecutive sends. Each item's body is encoded when the item is added.
 pub(crate) struct OpenPack {
     pub first: u64,
     sender: ParticipantName,
@@ -339,7 +344,7 @@ pub(crate) struct OpenPack {
 
 impl OpenPack {
     pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> OpenPack {
-        // Initial capacity: most packs hold a few dozen items, but a pack with a single item should waste little
+        // Start with a small buffer. Most packs hold a few dozen items, but a pack with a single item should not waste
         // memory.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
@@ -347,7 +352,8 @@ impl OpenPack {
         OpenPack { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
     }
 
-    /// True if this item can be appended to the pack.
+    /// True if the item can be appended to this pack. The item must have the next number, the same sender and the same
+    /// send time, and must fit within the pack's limits.
     pub fn takes(&self, number: u64, sender: &ParticipantName, send_time: Timestamp, item: &[u8]) -> bool {
         number == self.first + self.sizes.len() as u64
             && (self.sizes.len() as u64) < MAX_PACK_ITEMS

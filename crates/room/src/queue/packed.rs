@@ -14,7 +14,7 @@ use crate::keys::{Keys, QueueNumber};
 use crate::state::{State, load};
 use crate::{TableError, TableReads};
 
-/// Reference to an item in its pack.
+/// Reference to an item that shares a record (a pack) with other items.
 #[derive(Debug, Clone)]
 pub(crate) struct Packed {
     /// Number of the pack's first item, which identifies the pack.
@@ -34,8 +34,8 @@ impl Packed {
 }
 
 impl Queue {
-    /// Appends the newest item, which has no options, to the pack that is being filled. The pack is written when the
-    /// queue is stored.
+    /// Adds the queue's newest item to the in-memory batch of items that will share one record (a pack). The item must
+    /// have no options. The pack is written when the queue is stored.
     pub fn pack(&mut self, state: &mut State<'_>, sender: &ParticipantName, revision: Revision, item: &[u8]) {
         let (number, clock) = (self.header.last_item, state.clock());
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
@@ -58,7 +58,8 @@ impl Queue {
         state.set_pack(self.room, self.number, first, pack);
     }
 
-    /// Returns up to `most` never-delivered packed items. Stops after the item that reaches `max_bytes`.
+    /// Returns up to `most` items that were never delivered and share a record (a pack) with other items. Stops once
+    /// the total size of the returned items reaches `max_bytes`.
     pub fn undelivered_items(
         &self,
         state: &State<'_>,
@@ -91,8 +92,8 @@ impl Queue {
         Err(damaged("fresh items", "there are fewer than the queue's header says"))
     }
 
-    /// Leases or deletes never-delivered items, as [`Self::lease_or_delete_items_of_pack`] does. Groups the items by the record
-    /// (pack) that holds them, so that each pack is written only once.
+    /// Adds never-delivered items to `lease`, or deletes them if `lease` is `None`. Groups the items by the record
+    /// (pack) that holds them, and calls [`Self::lease_or_delete_items_of_pack`] once per pack.
     pub fn lease_or_delete_packed_items(
         &mut self,
         state: &mut State<'_>,
@@ -107,15 +108,15 @@ impl Queue {
             }
         }
         for (first, places) in packs {
-            // Items are taken in order, so no earlier pack still has an undelivered item and the lower bound can move
-            // forward.
+            // Items are removed in order, so all earlier packs have no undelivered item left. Later scans for
+            // undelivered items can skip those packs.
             self.header.fresh.from = self.lease_or_delete_items_of_pack(state, first, places, lease)?;
         }
         Ok(())
     }
 
-    /// Puts never-delivered items of a pack under `lease`, or deletes them if `lease` is `None`. Returns the item
-    /// number from which to search for further packs with never-delivered items.
+    /// Adds never-delivered items of one pack to `lease`, or deletes the items if `lease` is `None`. Returns the item
+    /// number at which the next search for never-delivered items should start.
     pub fn lease_or_delete_items_of_pack(
         &mut self,
         state: &mut State<'_>,
@@ -158,8 +159,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Changes the lease of one item in a pack. Reloads the pack first, because the leases of its other items may have
-    /// changed since `packed` was looked up.
+    /// Changes the lease of one item that shares a record (a pack) with other items. Reads the pack again, because the
+    /// copy in `packed` may have outdated leases for the other items.
     pub fn change_lease_of_packed_item(
         &mut self,
         state: &mut State<'_>,
@@ -175,8 +176,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Moves an item whose delivery failed out of its pack into its own record, and returns the item's lease. The
-    /// caller must give the item a new state.
+    /// Moves an item whose delivery failed out of its shared record (pack) into its own record. Returns the item's
+    /// lease. The caller must requeue, dead-letter or delete the item.
     pub fn move_leased_item_to_own_record(
         &mut self,
         state: &mut State<'_>,
@@ -191,8 +192,9 @@ impl Queue {
         Ok(in_flight)
     }
 
-    /// Moves a never-delivered item out of its pack into its own record as a ready item, so that rare operations need
-    /// no code for packs. Does nothing for other items.
+    /// Moves a never-delivered item out of its shared record (pack) into its own record, where the item stays ready.
+    /// Does nothing for any other item. Rare operations, such as cancel and move, call this function first so that they
+    /// need not handle packs.
     pub fn move_undelivered_item_to_own_record(
         &mut self,
         state: &mut State<'_>,
@@ -204,7 +206,7 @@ impl Queue {
         self.write_item_to_own_record(state, &packed)?;
         self.lease_or_delete_items_of_pack(state, packed.first, IndexSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
-        // The item was already receivable, so do not wake consumers.
+        // Restore the `wakes` flag after `make_ready`. The item was already ready, so consumers need no wake-up.
         let wakes = self.wakes;
         self.make_ready(state, number, 0, &DeliveryHistory::default())?;
         self.wakes = wakes;
@@ -237,7 +239,8 @@ impl Queue {
     }
 }
 
-/// Reads ready items. Caches the last pack's bodies, because consecutive items are usually in the same pack.
+/// Reads the content of ready items. Consecutive items usually share one record of bodies, so the reader caches the
+/// last such record.
 #[derive(Default)]
 pub(crate) struct ItemReader {
     last: Option<(u64, Bodies)>,
@@ -269,7 +272,7 @@ fn body_of(bodies: &Bodies, place: u32) -> Result<Item, TableError> {
     bodies.item(place).ok_or_else(|| damaged(Bodies::NAME, "there are fewer than items"))
 }
 
-/// Returns a queue's packs in order, starting at item number `first`.
+/// Iterates over a queue's packs (batches of items stored together) that begin at item number `first` or later.
 pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
@@ -283,8 +286,9 @@ pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     })
 }
 
-/// Returns the packs that may have leased items. Packs are delivered in order, so the scan ends at the first pack that
-/// still has never-delivered items. Includes only packs whose first item is in `firsts`.
+/// Returns the packs (batches of items stored together) that may contain leased items. Includes only packs whose first
+/// item number is in `firsts`. Items are delivered in order, so the scan stops after the first pack that still has a
+/// never-delivered item.
 pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
@@ -297,7 +301,7 @@ pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
         .take_while(move |pack| pack.as_ref().map_or(true, |(first, _)| *first <= last && *first < firsts.end))
 }
 
-/// Returns the lowest possible first item number of a pack that contains `item`.
+/// Returns the lowest item number at which a record of several items (a pack) could start and still contain `item`.
 pub(crate) fn lowest_possible_pack_start(item: u64) -> u64 {
     item.saturating_sub(MAX_PACK_ITEMS - 1)
 }

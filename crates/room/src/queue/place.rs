@@ -1,8 +1,8 @@
-//! Moves items between the waiting states of a queue: ready, delayed, and waiting in a group.
+//! Moves items between the waiting states of a queue: ready, delayed, and waiting for earlier items of their group.
 //!
-//! An item without options that is ready immediately is stored in a [pack](super::pack) instead, and is counted in the
-//! header's `fresh` field. If its first delivery fails, the item gets its own key and is handled here like all other
-//! items.
+//! This module mainly handles items that have their own record. A new item without priority, delay, expiry time or
+//! group shares a record (a [pack](super::pack)) with other items. The queue header counts those items in `fresh`. An
+//! item moves from its pack into its own record when its first delivery fails.
 
 use std::sync::Arc;
 
@@ -28,7 +28,7 @@ pub(crate) struct ReadyItem {
     pub pack: Option<PositionInPack>,
 }
 
-/// Position and size of an item in a pack.
+/// Position and size of an item in the record that the item shares with other items (its pack).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct PositionInPack {
     /// Number of the pack's first item, which identifies the pack.
@@ -41,8 +41,8 @@ pub(crate) struct PositionInPack {
 /// State that an item had when [`Queue::leave`] was called.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// The item was ready, delayed or waiting in its group. It was removed from that index, so the caller may delete
-    /// it.
+    /// The item was ready, delayed or waiting in its group. The item is now removed from the index of that state, so
+    /// the caller may delete the item's record.
     Waiting(DeliveryHistory),
     /// The item is leased and was not changed.
     InFlight,
@@ -109,7 +109,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes an item from the ready, delayed or group index. A leased item is left unchanged.
+    /// Removes an item from the index that lists it as ready, delayed or waiting in its group. A leased item is left
+    /// unchanged.
     pub fn leave(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<Left, TableError> {
         let (room, queue) = (self.room, self.number);
         let ready = state.keys.ready(room, queue, item.priority, number);
@@ -142,7 +143,8 @@ impl Queue {
         Ok(Left::Waiting(DeliveryHistory::default()))
     }
 
-    /// Deletes an item that is no longer in any state index. The next item of its group becomes ready.
+    /// Deletes an item's record. The caller must first remove the item from its state (ready, delayed, leased or
+    /// waiting in a group). If the item was first in its group, the next item of the group becomes ready.
     pub fn remove(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
         state.overlay.delete(state.keys.item(self.room, self.number, number));
         self.header.remove_bytes(item.item.len() as u64)?;
@@ -166,8 +168,8 @@ impl Queue {
         if present.head != number {
             return Ok(());
         }
-        // Scan from just after the group's current first item. All earlier items of the group are deleted, so this
-        // skips their tombstones.
+        // Start the scan just after the group's current first item. All earlier items of the group are deleted, and
+        // starting here skips their tombstones.
         let waiting = Keys::range_to_end_of_index(state.keys.grouped(self.room, self.number, group, number + 1));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
         let Some((waiting, _)) = next else {
@@ -191,8 +193,8 @@ impl Queue {
         load(&state.overlay, &state.keys.item(self.room, self.number, number))
     }
 
-    /// Returns up to `most` ready items in delivery order. Stops adding packed items after the item that reaches
-    /// `bytes`.
+    /// Returns up to `most` ready items in delivery order. `bytes` limits only the items that share a record (a pack):
+    /// no more of those are added once their total size reaches `bytes`.
     pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<ReadyItem>, TableError> {
         let mut ready = Vec::new();
         for (priority, level) in self.header.priorities_with_ready_items() {
@@ -208,8 +210,8 @@ impl Queue {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             }
         }
-        // Merge in the items that are stored several to a record (packs); both lists are sorted. Those items have the
-        // lowest priority, so none is read if higher priorities already fill the limit.
+        // Add the items that share a record (a pack). Packed items always have priority 0, so read only as many as the
+        // items of higher priority leave space for.
         let above = ready.iter().filter(|ready_item| ready_item.priority > 0).count();
         ready.extend(self.undelivered_items(state, most - above, bytes)?);
         ready.sort_by_key(|ready_item| (std::cmp::Reverse(ready_item.priority), ready_item.number));
@@ -217,8 +219,8 @@ impl Queue {
         Ok(ready)
     }
 
-    /// Removes an item that has its own record from the ready index. All earlier items of the same priority must
-    /// already be removed.
+    /// Removes an item from the index of ready items. The item must have its own record, and must be the oldest ready
+    /// item of its priority in the index.
     pub fn remove_from_ready_index(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
         state.overlay.delete(state.keys.ready(self.room, self.number, ready_item.priority, ready_item.number));
         self.header.remove_ready(ready_item.priority)?;
@@ -239,8 +241,8 @@ impl Queue {
                 break;
             }
             match ready_item.pack {
-                // This item shares a record with others (a pack) and is deleted without reading its body, so no bytes
-                // are charged.
+                // This item shares a record with other items. Deleting the item does not read its body, so the item
+                // costs one record of the budget and no bytes.
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, ready_item.number)?;
@@ -259,14 +261,16 @@ impl Queue {
         Ok(discarded)
     }
 
-    /// Advances the lower bound for in-flight items after an item's lease has ended.
+    /// Moves `leased_from`, where scans for leased items start, past an item whose lease has ended. Does nothing unless
+    /// `leased_from` points at that item.
     pub fn advance_lowest_leased_item(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;
         }
     }
 
-    /// Ends an item's lease, and moves a packed item into its own record. The caller must give the item a new state.
+    /// Ends an item's lease. If the item shares a record (a pack) with other items, moves the item into its own record.
+    /// The caller must requeue, dead-letter or delete the item.
     pub fn end_lease(&mut self, state: &mut State<'_>, number: u64, held: Held) -> Result<InFlight, TableError> {
         let in_flight = match held {
             Held::Alone(in_flight) => {
@@ -282,7 +286,7 @@ impl Queue {
 }
 
 impl Queue {
-    /// Returns the oldest ready item of the lowest priority in use.
+    /// Finds the lowest priority that has ready items, and returns the oldest ready item of that priority.
     pub fn oldest_of_lowest_priority(&self, state: &State<'_>) -> Result<Option<ReadyItem>, TableError> {
         let mut oldest = self.undelivered_items(state, 1, usize::MAX)?.pop();
         if let Some((priority, level)) = self.header.priorities_with_ready_items().next_back()

@@ -1,4 +1,5 @@
-//! Discards waiting items of a queue, up to a limit per command, and forgets their message ids. Leased items stay.
+//! Discards the items of a queue that are not leased, up to a limit per command. Also deletes the message ids that were
+//! stored to detect duplicates of the discarded items.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -56,7 +57,7 @@ impl Apply for PurgeItems {
         let revision = match purged {
             0 => state.revision(room)?,
             _ => {
-                // At feature level 1, a purge keeps the message ids.
+                // Before feature level 2, a purge does not delete the message ids of the purged items.
                 if state.level >= FeatureLevel(2) {
                     queue.delete_message_ids_of_items(state, &by_time)?;
                 }
@@ -68,8 +69,9 @@ impl Apply for PurgeItems {
     }
 }
 
-/// Returns the send time and number of each item that [`Queue::discard`] may delete within its byte budget. They are
-/// needed to delete the items' message ids, so the result is empty if the queue stores no message ids.
+/// Returns the send time and number of each item that [`Queue::discard`] may delete within its byte budget. The caller
+/// needs the send times to find and delete the items' message ids. Returns an empty list if the queue stores no message
+/// ids.
 fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<Vec<(Timestamp, u64)>, TableError> {
     if state.level < FeatureLevel(2) || queue.header.timers[QueueTimer::Deduplication as usize].is_none() {
         return Ok(Vec::new());
@@ -80,16 +82,16 @@ fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<V
             break;
         }
         let item = reader.read_ready_item(state, queue, ready_item)?;
-        // Count bytes as `discard` does. It skips items that share a record (a pack), because their total size was
-        // already limited when they were selected.
+        // Count bytes in the same way as `discard`. Items that share a record (a pack) count as 0 bytes, because
+        // `ready_items` already limited their total size.
         bytes += if ready_item.pack.is_none() { item.item.len() } else { 0 };
         sent.push((item.send_time, ready_item.number));
     }
     Ok(sent)
 }
 
-/// Returns items that wait in a group or, if there are none, delayed items. The waiting items of a group are purged
-/// before the group's first item, so deleting that first item makes no other item ready.
+/// Returns items that wait for an earlier item of their group. If no item waits in a group, returns delayed items. The
+/// order matters: deleting a group's first item while others wait would make the next item of the group ready.
 fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),

@@ -1,9 +1,9 @@
 //! Records that the client of a consumer's stream started, resumed or disconnected.
 //!
-//! A consumer keeps its leases when its client disconnects: the client may still acknowledge deliveries by unary calls,
-//! or resume its session. The leases are only marked as disconnected. If another client then starts a stream under the
-//! consumer's name, the first client is assumed to have crashed, and the deliveries under the marked leases count as
-//! failed.
+//! A consumer keeps its leases when its client disconnects, because the client may still resume its session or
+//! acknowledge deliveries by unary calls. The queue only marks the leases as disconnected. If another client starts a
+//! stream under the same consumer name, the queue assumes that the first client crashed. The queue then ends the marked
+//! leases and treats their deliveries as failed.
 
 use conclave_types::{ParticipantName, QueueName, RoomUid};
 
@@ -20,7 +20,8 @@ use crate::{Outcome, TableError};
 /// Maximum number of leases that one command ends.
 const MAX_ENDED_LEASES: usize = 128;
 
-/// Records an event of a consumer's stream. Proposed by the host, from feature level 2 on.
+/// Records that a consumer's stream started, resumed or disconnected. The host proposes this command from feature level
+/// 2 on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordStreamEvent {
     pub room: RoomUid,

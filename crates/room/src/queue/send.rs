@@ -22,7 +22,7 @@ pub struct SendItems {
     pub queue: QueueName,
     pub create: bool,
     pub sender: ParticipantName,
-    /// Each item is a `NewItem` from the client, encoded once at the edge. The state machine never parses it.
+    /// Encoded `NewItem` messages from the client. The state machine never parses them.
     pub items: Vec<Bytes>,
     /// Options that the leader parsed from the items, by item index. Items without options are omitted.
     pub options: Vec<(u32, ItemOptions)>,
@@ -73,9 +73,11 @@ impl Apply for SendItems {
     }
 }
 
-/// Consecutive frames of a session, each a [`SendItems`] of one item without options, merged into one command. The
-/// command carries the session and sequence number of the first frame. Busy senders mostly send single items without
-/// options, and one merged command is much cheaper to process than many small ones.
+/// Several sends of one session, merged into one command.
+///
+/// Each send was a [`SendItems`] with a single item and no options. The sends arrived in consecutive frames. The
+/// command carries the session id and the sequence number of the first frame. Busy senders mostly send one item at a
+/// time, and one merged command is much cheaper to apply than many small commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SendRun {
     pub room: RoomUid,
@@ -95,14 +97,15 @@ impl Apply for SendRun {
     }
 
     fn apply(self, _: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        // Never reached: `crate::apply` handles merged sends itself. It applies them together if none can be refused,
-        // and otherwise one by one.
+        // Never reached: `crate::apply` handles a `SendRun` itself. If none of the merged sends can be refused,
+        // `crate::apply` applies all of them at once. If one might be refused, each send is applied separately.
         Err(TableError("a run of sends is more than one transaction".to_owned()).into())
     }
 }
 
-/// Finds items whose message id was used before, or earlier in the same send. Returns their indices, and the number of
-/// the earlier item that the first of them duplicates.
+/// Finds the duplicates in a send. An item is a duplicate if an earlier item, in this send or a previous one, has the
+/// same message id. Returns the indices of the duplicates, and the item number of the first duplicate's original. The
+/// item number is 0 if the original is in this send.
 fn find_duplicates(
     state: &State<'_>,
     queue: &Queue,
@@ -197,14 +200,17 @@ impl Queue {
         self.place(state, number, record, not_before)
     }
 
-    /// Drops old items if the overflow policy allows, and returns true if the queue accepts `count` more items with
-    /// `bytes` in total.
+    /// Drops old items if the queue's overflow policy allows dropping. Returns true if the queue accepts `count` more
+    /// items with `bytes` in total.
     ///
-    /// If the budget runs out while droppable items remain, the queue accepts the new items and exceeds its limits.
-    /// Later sends continue the dropping. Refusing the send would roll back the drops, so a queue far over its limits
-    /// would repeat the same drops for every send and never shrink. By accepting such sends, the queue can grow to
-    /// twice its byte limit. Beyond that size, a send is refused if it cannot drop enough small items to make space for
-    /// its large ones.
+    /// `budget` limits the number of drops. If the budget runs out while droppable items remain, the queue accepts the
+    /// new items and exceeds its limits. Later sends drop more items.
+    ///
+    /// Refusing the send instead would roll back the drops. A queue far over its limits would repeat the same drops for
+    /// every send and never shrink.
+    ///
+    /// Accepted sends can grow the queue to twice its byte limit. Beyond that size, the queue refuses a send that adds
+    /// more bytes than the send's drops free.
     pub fn drop_items_to_make_space(
         &mut self,
         state: &mut State<'_>,

@@ -1,7 +1,8 @@
 //! Creates a version from the current content of a document.
 //!
-//! An automatic version is skipped if no update was pushed since the newest version, so an idle document costs nothing.
-//! The same command deletes the automatic versions that are too old or over the limits.
+//! An automatic version is skipped if no update was pushed since the newest version, so an idle document gets no new
+//! versions. Creating a version also deletes older automatic versions that are no longer needed or that exceed the
+//! limits.
 
 use conclave_types::limits::{MAX_SAVED_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{DocumentPath, RoomUid};
@@ -19,8 +20,8 @@ pub struct CreateVersion {
     pub room: RoomUid,
     pub path: DocumentPath,
     pub label: String,
-    /// True for a version that the host creates. Such a version is skipped if no update was pushed since the newest
-    /// version, and is deleted when old.
+    /// True if the host creates the version automatically. An automatic version is skipped if the document has not
+    /// changed since its newest version. Old automatic versions are deleted over time.
     pub automatic: bool,
     /// Size of the leader's copy of the document.
     pub bytes: u64,
@@ -59,8 +60,8 @@ impl Apply for CreateVersion {
         known.retain(|(revision, _)| !versions_to_delete.contains(revision));
         let saved = known.iter().filter(|(_, version)| !version.automatic).count();
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
-        // Old automatic versions were already selected for deletion. Versions that users saved are never deleted
-        // automatically, so refuse the new version if a limit is still exceeded.
+        // These totals already exclude the automatic versions that will be deleted. Versions that users saved are never
+        // deleted to make space. So if a limit is still exceeded, refuse the new version.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
             return Err(Refusal::VersionLimit.into());
         }

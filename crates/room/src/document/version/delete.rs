@@ -1,4 +1,4 @@
-//! Deletes a version. Each replica separately removes the local data that only this version needed
+//! Deletes a document version. Afterwards each replica removes the document data that no remaining version needs
 //! ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentPath, Revision, RoomUid};

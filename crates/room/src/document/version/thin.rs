@@ -1,8 +1,7 @@
-//! Selects the automatic versions to delete: the older the versions, the fewer are kept.
+//! Selects the automatically created document versions to delete. The older the versions are, the fewer are kept.
 //!
-//! Time is divided into fixed intervals, the same for all documents, and the newest version of each interval is kept.
-//! The interval boundaries never move, so a version that was kept yesterday is not replaced today by another version
-//! from the same hour.
+//! Time is divided into intervals, such as hours or days, and only the newest version of each interval is kept. The
+//! interval boundaries are fixed and the same for all documents. So every run selects the same version for a past hour.
 
 use conclave_types::limits::{MAX_AUTOMATIC_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{Revision, Timestamp};
@@ -12,8 +11,8 @@ use super::VersionRecord;
 const HOUR: u64 = 60 * 60 * 1_000;
 const DAY: u64 = 24 * HOUR;
 
-/// Returns the length of the time interval in which only one version of the given age is kept. All versions of the last
-/// hour are kept. No version is deleted for its age alone.
+/// Returns the interval length for versions of the given age. One version is kept per interval: for example, one per
+/// hour among versions up to a day old. All versions of the last hour are kept. There is no maximum age.
 fn thinning_interval_ms(age_ms: u64) -> u64 {
     let slots = [(HOUR, 1), (DAY, HOUR), (30 * DAY, DAY)];
     slots.into_iter().find(|(age, _)| age_ms <= *age).map_or(30 * DAY, |(_, slot)| slot)
@@ -38,7 +37,8 @@ pub fn versions_to_delete(versions: &[(Revision, VersionRecord)], now: Timestamp
             left.push((*revision, version.bytes));
         }
     }
-    // If the total size is still over the limit, delete the oldest first, but never the version being created.
+    // If the total size is still over the limit, delete more automatic versions, oldest first. Never delete the version
+    // that is being created.
     let newest = versions.last().map(|(revision, _)| *revision);
     while bytes > MAX_VERSIONS_BYTES
         && let Some((revision, of_version)) = left.pop().filter(|(revision, _)| Some(*revision) != newest)
