@@ -12,12 +12,12 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-/// Marker bytes that identify a body for the proxy to corrupt.
+/// The proxy corrupts only message bodies that contain these bytes.
 pub const MARK: &[u8] = b"genuine";
 /// Size of the proxy's read buffer.
 const PIECE_BYTES: usize = 64 << 10;
 
-/// The proxy. It ends when it is dropped.
+/// A TCP proxy that corrupts data on its way to a host. Dropping this value stops the proxy.
 pub struct Tampering {
     /// Number of bodies still to corrupt. `changed` counts those already corrupted.
     left: Arc<AtomicU64>,
@@ -26,7 +26,8 @@ pub struct Tampering {
 }
 
 impl Tampering {
-    /// Listens at `at` for connections to the host at `host`; changes nothing yet.
+    /// Starts the proxy, which listens at `at` and forwards connections to the address `host`. The proxy corrupts
+    /// nothing at first.
     pub fn start(at: &str, host: String) -> Result<Tampering> {
         let listener = std::net::TcpListener::bind(at)?;
         listener.set_nonblocking(true)?;
@@ -37,7 +38,7 @@ impl Tampering {
         Ok(Tampering { left, changed, _accepting: accepting })
     }
 
-    /// Corrupts the next `bodies` marked bodies on their way to the host.
+    /// Makes the proxy corrupt the next `bodies` message bodies that contain the marker [`MARK`].
     pub fn change(&self, bodies: u64) {
         self.left.store(bodies, Ordering::SeqCst);
     }
@@ -77,7 +78,8 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, change: impl Fn(
     }
 }
 
-/// Flips a bit in each marker until `left` reaches zero. A marker split across two reads is missed.
+/// Flips a bit in each occurrence of [`MARK`] in `piece`, until the counter `left` reaches zero. An occurrence that is
+/// split across two socket reads stays unchanged.
 fn tamper(piece: &mut [u8], left: &AtomicU64, changed: &AtomicU64) {
     let mut at = 0;
     while let Some(found) = piece[at..].windows(MARK.len()).position(|window| window == MARK) {

@@ -4,9 +4,9 @@
 //! A seed determines the faults, their hosts and their durations. Process timing is not deterministic, so a seed
 //! repeats a run only approximately.
 //!
-//! Some faults hit a majority of hosts or all of them, and acknowledged writes must survive those too. The exception is
-//! file damage: no store is damaged while another is being rebuilt. Two damaged stores would be a majority of the
-//! copies, and data would be lost.
+//! Some faults hit a majority of hosts or all hosts, and acknowledged writes must survive even these faults. File
+//! damage never hits a majority: the test damages no store while another store is being rebuilt. With two of the three
+//! copies damaged, data would be lost.
 //!
 //! [`schedule`] chooses the next fault, [`stage`] injects it, [`outage`] computes outage times from the history, and
 //! [`report`] formats the result.
@@ -33,22 +33,25 @@ use report::Summary;
 use schedule::Schedule;
 use stage::FaultInjector;
 
-/// Number of rooms under load. They are enough to put load on most of the four shards.
+/// Number of rooms under load. With this many rooms, most of the four shards get some load.
 const ROOMS: usize = 4;
 const PARTICIPANTS: usize = 4;
 /// Time without faults at the start and at the end of a run.
 const CALM: Duration = Duration::from_secs(4);
-/// Interval at which the test checks for exited hosts, faults to heal and the next fault.
+/// Interval at which the test restarts exited hosts, heals faults whose time is over, and checks whether the next fault
+/// is due.
 const LOOK: Duration = Duration::from_millis(100);
-/// A run must average at least one fault per this many seconds. A run with fewer proves too little.
+/// A torture run must inject, on average, at least one fault per this many seconds. A run with fewer faults fails,
+/// because it has tested too little.
 const SECONDS_PER_FAULT: u64 = 8;
-/// Number of sends of maximum-size items while a disk is full. Together they are about twice the size of a write-ahead
-/// log segment, and so force a new segment. Starting a new segment flushes the current one to SST files, which needs
-/// disk space.
+/// Number of sends of maximum-size items while a disk is full. The items add up to about two segments of the
+/// write-ahead log, so the host must start a new segment. The host then flushes the previous segment's data to SST
+/// files, and needs disk space for those files.
 const SENDS_ON_A_FULL_DISK: u32 = 24;
 /// Minimum number of large items per minute.
 const LARGE_ITEMS_PER_MINUTE: u64 = 10;
-/// Once per this many seconds, a run must inject each of two faults: a full disk, and a full disk followed by a kill.
+/// A torture run must inject a `DiskFull` fault and a `DiskFullThenKill` fault at least once each per this many
+/// seconds.
 const SECONDS_PER_FULL_DISK: u64 = 300;
 /// Minimum number of operations of each kind per second, despite the faults.
 const OPERATIONS_PER_SECOND: u64 = 2;
@@ -64,8 +67,8 @@ pub struct Options {
     pub histories: PathBuf,
 }
 
-/// Runs the torture test once. Fails if an invariant is violated, too few events occurred, or the cluster did not
-/// recover.
+/// Runs the torture test once. Fails if an invariant is violated, if the run had too few operations or faults, or if
+/// the cluster did not recover.
 pub async fn run(options: Options) -> Result<()> {
     let site = Site::start(options.layout)?;
     let clients = clients(&site).await?;
@@ -98,7 +101,7 @@ fn demand(seconds: u64, layout: &Layout) -> Demand {
     full_disks.fold(demand, |demand, kind| demand.and(&kind.to_string(), seconds / SECONDS_PER_FULL_DISK))
 }
 
-/// Injects faults until the time is over, then heals all of them.
+/// Injects faults for the duration `lasts`, then heals all active faults.
 async fn act(
     stage: &mut FaultInjector,
     mut schedule: Schedule,
@@ -119,8 +122,8 @@ async fn act(
             schedule.needs_full_replication() && stage.has_no_active_fault() && stage.is_fully_replicated().await;
         if let Some(choice) = schedule.choose(&stage.situation(&leaders, is_whole)) {
             if choice.kind.fills_a_disk() {
-                // Send large items to make the host need disk space. Any room will do, because all shards of a host
-                // share one write-ahead log.
+                // Send large items, so that the host with the full disk needs more space. The choice of room does not
+                // matter, because all shards of a host share one write-ahead log.
                 workload.send_max_size_items(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
             }
             stage.inflict(choice, &leaders).await?;

@@ -1,7 +1,8 @@
 //! Loads editing traces: recordings of what real people typed, edit by edit.
 //!
-//! `CONCLAVE_TRACES` names their folder. If it is not set, a seeded generator replaces them and a notice is printed.
-//! The tests then check the same properties on synthetic input.
+//! The environment variable `CONCLAVE_TRACES` names the folder of the traces. If the variable is not set, this module
+//! prints a notice and generates traces from a seed. The tests check the same properties on recorded and generated
+//! traces.
 
 use std::env;
 use std::fs::File;
@@ -22,7 +23,7 @@ pub struct Transaction {
     pub patches: Vec<Patch>,
 }
 
-/// A sequential trace: applied in order to an empty text it gives `end`.
+/// A recording of one author's edits. Applying the edits in order to an empty text gives the text `end`.
 #[derive(Debug, Clone, Deserialize)]
 pub struct Trace {
     #[serde(rename = "endContent")]
@@ -42,7 +43,7 @@ pub struct ConcurrentTrace {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthoredEdit {
     /// For each author, the number of that author's edits that were in the text when this edit was made. The positions
-    /// in `patches` refer to exactly that text.
+    /// in `patches` refer to the text that contains exactly those edits.
     pub after: Vec<usize>,
     pub patches: Vec<Patch>,
 }
@@ -65,7 +66,8 @@ struct RecordedEdit {
     patches: Vec<Patch>,
 }
 
-/// Loads a concurrent trace by name. Without `CONCLAVE_TRACES`, generates one with two alternating authors.
+/// Loads the trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, generates a trace in which two
+/// authors take turns.
 pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
     let Some(path) = path_of(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
@@ -74,7 +76,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
     let recorded: Recorded = serde_json::from_str(&read(&path)?)?;
     ensure!(recorded.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
     let mut authors: Vec<Vec<AuthoredEdit>> = vec![Vec::new(); recorded.authors];
-    // For each edit, the number of edits of each author in its causal history, including the edit itself.
+    // `behind[edit][author]` is the number of edits by `author` that causally precede `edit`, counting `edit` itself.
     let mut behind: Vec<Vec<usize>> = Vec::with_capacity(recorded.transactions.len());
     for RecordedEdit { parents, agent, patches } in recorded.transactions {
         let mut after = vec![0; authors.len()];
@@ -90,7 +92,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
     Ok(ConcurrentTrace { end: recorded.end, authors })
 }
 
-/// Splits a sequential trace between two authors, in alternating runs of edits.
+/// Turns a one-author trace into a two-author trace, in which the authors take turns making several edits each.
 fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
     const TURN: usize = 20;
     let mut authors = vec![Vec::new(), Vec::new()];
@@ -101,7 +103,7 @@ fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
     ConcurrentTrace { end: trace.end, authors }
 }
 
-/// Loads a trace by name. Without `CONCLAVE_TRACES`, generates one with `stand_in_edits` edits.
+/// Loads the trace `name`. If `CONCLAVE_TRACES` is not set, generates a trace with `stand_in_edits` edits instead.
 pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
     let Some(path) = path_of(name) else {
         eprintln!("CONCLAVE_TRACES is not set: a generated trace of {stand_in_edits} edits stands in for {name}");

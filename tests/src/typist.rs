@@ -21,14 +21,14 @@ use crate::trace::{Patch, Text, Transaction};
 
 /// Maximum number of items per receive.
 const RECEIVE_ITEMS: u32 = 128;
-/// Long-poll timeout of one receive.
+/// Maximum time for which one `ReceiveItems` call waits for items.
 const RECEIVE_WAIT: Duration = Duration::from_secs(1);
-/// Lease duration. It is longer than any injected fault, so no lease expires during a test. A second delivery of an
-/// item is therefore a bug.
+/// Lease duration of a delivery. The lease is longer than any injected fault, so no lease expires during a test. A
+/// second delivery of an item is therefore a bug.
 const LEASE: Duration = Duration::from_secs(300);
 
-/// Sends each transaction as one item, pipelined as far as the session allows, and checks that the positions are
-/// consecutive.
+/// Sends each transaction (one recorded edit) as one queue item, with as many sends in flight as the session allows.
+/// Checks that the items get consecutive positions in the queue.
 pub async fn send_transactions_as_items(
     session: &Session,
     queue: &str,
@@ -64,7 +64,8 @@ fn check_position(got: u64, expected: u64) -> Result<u64> {
     Ok(expected + 1)
 }
 
-/// Receives and acks items until `stop` is set, and forwards them to `deliveries`. Checks that positions only increase.
+/// Receives and acks items until `stop` is set, and forwards the items to `deliveries`. Checks that each item has a
+/// higher queue position than the previous one.
 pub async fn consume(
     session: &Session,
     queue: &str,
@@ -141,8 +142,8 @@ pub async fn rebuild(mut deliveries: mpsc::Receiver<Delivery>, count: usize) -> 
     Ok(text.as_str().to_owned())
 }
 
-/// Sends `transactions` to a queue through one session while `consumers` sessions receive them. Returns the rebuilt
-/// text.
+/// Sends the edits in `transactions` to a queue through one session, while `consumers` other sessions receive them.
+/// Returns the text that results from applying the received edits.
 pub async fn type_and_rebuild(
     client: &Client,
     room: &str,
@@ -178,7 +179,8 @@ pub async fn type_and_rebuild(
     });
     let text = rebuild(deliveries, count).await;
     stop.store(true, Ordering::Relaxed);
-    // Report a consumer's or the sender's error first, because it says more than an incomplete text.
+    // If a consumer or the sender failed, return that error. It explains more than the resulting error about an
+    // incomplete text.
     for consumer in consuming {
         consumer.await??;
     }

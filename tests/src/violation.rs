@@ -1,7 +1,7 @@
 //! An error type that distinguishes a violated guarantee from a failure of the test harness.
 //!
-//! A failing suite proves something only if it names the violated guarantee. The mutation check looks for this error's
-//! text, so that a harness failure does not count as catching a planted bug.
+//! The mutation check enables a deliberate bug and expects a test to fail. It counts the bug as caught only if the
+//! output contains this error's text. A test that fails because of the harness thus does not count.
 
 /// A violated guarantee of the product.
 #[derive(Debug)]

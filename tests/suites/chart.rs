@@ -19,15 +19,15 @@ use serde_json::{Value, json};
 /// Environment variable, set by `cargo xtask test`, that names the folder of the tools. Default: `helm/tools`.
 const FOLDER: &str = "CONCLAVE_CHART";
 const REWRITE: &str = "CONCLAVE_REWRITE";
-/// Sets of values in `helm/conclave/ci`, each with its manifests in `helm/golden`.
+/// Names of the Helm values files in `helm/conclave/ci`. The expected manifests for each file are in `helm/golden`.
 const CASES: [&str; 4] = ["defaults", "small", "tls", "everything"];
 const NAMESPACE: &str = "rooms";
 /// Kubernetes versions to validate against: the oldest that the chart supports, and the newest with available schemas.
 const KUBERNETES: [&str; 2] = ["1.30", "1.37"];
 /// Resource kinds that are not part of core Kubernetes and so have no schema.
 const WITHOUT_SCHEMA: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
-/// Options that the chart never sets. It passes the token as a file instead. No host needs `host.join`, because every
-/// host is one of the initial hosts.
+/// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
+/// No host needs `host.join`, because every host is one of the initial hosts.
 const NOT_USED: [&str; 2] = ["cluster.token", "host.join"];
 
 const UNPACK: &str = "
@@ -50,7 +50,7 @@ struct Kit {
     python: PathBuf,
 }
 
-/// Returns the installed tools, or reports the test as skipped and returns `None`.
+/// Returns the installed Helm and Python. If they are missing, reports the test as skipped and returns `None`.
 fn kit(test: &str) -> Option<&'static Kit> {
     static KIT: OnceLock<Result<Kit, String>> = OnceLock::new();
     match KIT.get_or_init(|| Kit::find().map_err(|lack| format!("{lack:#}"))) {
@@ -76,7 +76,7 @@ impl Kit {
         Ok(Kit { helm, python })
     }
 
-    /// Renders the manifests of a release with these arguments.
+    /// Runs `helm template` on the chart with these arguments, and returns the manifests.
     fn render(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.helm);
         command.args(["template", "conclave"]).arg(chart()).args(["--namespace", NAMESPACE]);
@@ -101,7 +101,8 @@ impl Kit {
     }
 }
 
-/// Returns the workspace root of the checkout that runs the test, which may differ from the one that compiled it.
+/// Returns the workspace root of the checkout in which the test runs. The test binary may have been compiled in a
+/// different checkout.
 fn root() -> PathBuf {
     let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from).join("..")
@@ -155,8 +156,8 @@ fn manifests_pass_strict_kubernetes_schema_validation() -> Result<()> {
         let mut command = Command::new(&kit.python);
         command.args(["-m", "kubernetes_validate", "--strict", "-k", version]).arg(golden(case));
         let said = output(&mut command).with_context(|| format!("{case} in Kubernetes {version}"))?;
-        // For a resource kind without a schema, the validator warns but does not fail. Fail here on such a warning,
-        // unless the kind is known to have no schema.
+        // The validator only warns about a resource kind for which it has no schema. Treat that warning as a failure,
+        // unless the kind is listed in `WITHOUT_SCHEMA`.
         let has_none = |line: &str| WITHOUT_SCHEMA.iter().any(|kind| line.contains(kind));
         let unknown = said.lines().find(|line| line.contains("WARN") && !has_none(line));
         ensure!(unknown.is_none(), "{case} in Kubernetes {version}: {unknown:?}");
@@ -270,8 +271,8 @@ fn chart_dashboards_equal_those_in_the_deploy_folder() -> Result<()> {
 #[test]
 fn an_upgrade_that_reuses_the_values_of_the_first_release_renders() -> Result<()> {
     let Some(kit) = kit("an_upgrade_that_reuses_the_values_of_the_first_release_renders") else { return Ok(()) };
-    // Values that were added after the first release. They are unset in an upgrade with `--reuse-values`, because Helm
-    // then uses the old chart's defaults too.
+    // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
+    // unset, because it ignores the new chart's defaults and uses the old chart's.
     let later = [
         "global",
         "image.digest",
@@ -341,7 +342,7 @@ fn every_container_runs_unprivileged() -> Result<()> {
     Ok(())
 }
 
-/// Returns a container's environment variables, as resolved in a pod with this name.
+/// Returns the environment variables that a container would get in a pod named `pod`.
 fn environment(container: &Value, pod: &str) -> Result<Vec<(String, String)>> {
     let mut environment = Vec::new();
     for variable in container["env"].as_array().context("no variables")? {
@@ -356,7 +357,7 @@ fn environment(container: &Value, pod: &str) -> Result<Vec<(String, String)>> {
     Ok(environment)
 }
 
-/// Returns the container that runs a role, and the name of its first pod.
+/// Returns the container that runs as `role` (`host` or `gateway`), and the name of the first pod with that container.
 fn role<'a>(manifests: &'a [Value], role: &str) -> Result<(&'a Value, String)> {
     let is_it = |thing: &&Value| {
         let argument = thing.pointer("/spec/template/spec/containers/0/args/0");
@@ -416,9 +417,9 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
     fs::write(&token, CLUSTER_TOKEN)?;
     for case in CASES {
         let manifests = kit.read(&golden(case))?;
-        // Give each process a flag that stops it after it has accepted its settings: the host a data folder that it
-        // cannot open, the gateway an address that it cannot bind. Getting that error proves that the settings were
-        // valid.
+        // Give each process a flag that makes it fail only after it has accepted its settings. The host gets a data
+        // folder that it cannot open, and the gateway gets an address that it cannot bind. If a process fails with that
+        // particular error, its settings were valid.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
@@ -485,7 +486,7 @@ fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
     let installed = Installed::start(kit, &manifest)?;
     ensure!(installed.upgrade(kit, &[])? == first, "an upgrade without changes changes something");
     installed.upgrade(kit, &["--set", "gateways.count=5"])?;
-    // Kubernetes normalises this size to 10Gi, so it is not a change.
+    // Kubernetes normalises 10240Mi to 10Gi, the installed size. The chart must therefore accept this upgrade.
     installed.upgrade(kit, &["--set", "hosts.storage.size=10240Mi"])?;
     for (change, named) in [
         ("hosts.count=5", "hosts.count"),

@@ -26,11 +26,11 @@ use tokio::time::timeout;
 /// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
 /// `tests/clients`.
 const FOLDER: &str = "CONCLAVE_CLIENTS";
-/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If it exists but the program is
-/// not built, the program failed to compile, and the test fails instead of being skipped.
+/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If the marker exists but the
+/// built program does not, the program failed to compile. The test then fails instead of being skipped.
 const FETCHED: &str = ".fetched";
 const ITEMS: u64 = 600;
-/// Points in the test, as numbers of items sent so far: kill the leader, restart it, and kill the gateway.
+/// Numbers of sent items at which the test kills the leader, restarts the leader, and kills the gateway.
 const HOST_LOST_AT: u64 = 100;
 const HOST_BACK_AT: u64 = 200;
 const GATEWAY_LOST_AT: u64 = 350;
@@ -48,7 +48,7 @@ const ENDED_WITHIN: Duration = Duration::from_secs(180);
 struct Program {
     /// Name of the program's folder in `tests/clients`, and of the room that it creates.
     language: &'static str,
-    /// The file that the build scripts create last.
+    /// The last file that the program's build creates. If the file exists, the program is built.
     built: &'static str,
     command: &'static [&'static str],
 }
@@ -77,7 +77,7 @@ struct ProgramOutput {
     /// received.
     posted: Vec<u64>,
     followed: Vec<u64>,
-    /// Number of streams that the program's session used.
+    /// Number of gRPC streams that the program's session used: one, plus one per reconnect.
     streams: u64,
 }
 
@@ -120,7 +120,7 @@ impl Program {
         eventually("the program's items", look).await
     }
 
-    /// Kills the leader's host and later the gateway, while the program works.
+    /// While the example client program runs, kills and restarts the host that leads its room, and later the gateway.
     async fn lose(&self, client: &Client, cluster: &Mutex<Cluster>) -> Result<()> {
         self.reach(client, HOST_LOST_AT).await?;
         let leader = {
@@ -140,8 +140,8 @@ impl Program {
         self.reach(client, PACKETS_LOST_AT).await?;
         drop_packets(gateway)?;
         let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
-        // Wait for two more batches. One batch would not prove recovery, because it may have been in flight before
-        // packets were dropped.
+        // Wait until the program has sent two more batches of items. One batch would not prove that the program
+        // recovered, because that batch may have been in flight before the packet loss began.
         let recovered = timeout(RECOVERS_WITHIN, self.reach(client, sent + 2 * BATCH)).await;
         promise!(recovered.is_ok(), "nothing was sent for {RECOVERS_WITHIN:?} after packets were dropped");
         recovered?
@@ -155,8 +155,8 @@ impl Program {
         self.finish(self.start(folder, &address, &token)?, &client, self.lose(&client, cluster)).await
     }
 
-    /// Runs the program against a gateway of its own, and drops only that gateway's packets. The test's own client uses
-    /// the other gateway and stays connected.
+    /// Runs the example client program against a separate gateway, and drops only that gateway's packets. The test's
+    /// own client uses the other gateway and stays connected.
     async fn run_with_packet_loss(&self, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
         let cluster = cluster.lock().await;
         let client = cluster.client_with_room("watcher", "other").await?;
@@ -191,14 +191,15 @@ impl Program {
         promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
         ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
         ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
-        // Expect two streams: the first one, and a new one after the gateway's restart. The loss of a host must not
-        // break the client's stream.
+        // Expect the session to have used two gRPC streams: the initial stream, and a new one after the gateway's
+        // restart. Killing a host must not break the client's stream.
         promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
         Ok(())
     }
 }
 
-/// Runs one program through the loss of a host and the gateway. `name` is the name of the calling test.
+/// Runs one example client program while a host and then the gateway are killed. `name` is the name of the calling
+/// test.
 async fn run_test(name: &str, program: &'static Program) {
     let folder = match program.folder() {
         Ok(folder) => folder,
@@ -207,7 +208,8 @@ async fn run_test(name: &str, program: &'static Program) {
     with_cluster(|cluster| async move { program.run(&folder, &cluster).await }).await;
 }
 
-/// Runs one test in a network namespace of its own. `name` is that of the calling function.
+/// Runs an example client program with dropped packets, in a separate network namespace. `name` is the name of the
+/// calling test.
 fn run_test_with_packet_loss(name: &str, program: &'static Program) {
     match program.folder() {
         Ok(folder) => {

@@ -1,13 +1,15 @@
 //! Tests damaged files: no wrong byte is served, the damaged host repairs itself, and clients are not affected.
 //!
-//! In each round, one host is stopped, damaged and restarted. The damage is harmless if it hit data that is never read
-//! or was never synced. Otherwise the host discards its store, and its peers fill an empty one.
+//! In each round, the test stops one host, damages one of its files, and restarts the host. The damage is harmless if
+//! it hit data that is never read or was never synced. After any other damage, the host discards its store and rebuilds
+//! it from its peers.
 //!
-//! The next round stops another host, which also verifies the repair. Every write then needs the repaired host for its
-//! quorum, and all acknowledged data is read back.
+//! The next round stops a different host, and so verifies the repair: a write now reaches a quorum only with the
+//! repaired host. The test also reads back all acknowledged data.
 //!
-//! A flipped bit that its host has not read by the next round is reverted. Otherwise two of the three replicas could be
-//! damaged at once, which Conclave does not guarantee to survive.
+//! If a host has not read a flipped bit by the next round, the test flips the bit back. Left in place, the bit and the
+//! next round's damage would affect two of the three replicas at once. Conclave does not guarantee to survive two
+//! damaged replicas.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -31,11 +33,11 @@ const ROOMS: usize = 4;
 /// Number of rounds before the test starts a new cluster. Each round reads back all data written so far, so rounds on
 /// one cluster get slower and slower.
 const DAMAGES_A_CLUSTER: u64 = 30;
-/// Settings for every second cluster. They keep the Raft log so short that hosts are rebuilt from snapshots. Only then
-/// do staged snapshot files exist that the test can damage.
+/// Settings for every second cluster that the test starts. They keep the Raft log so short that a damaged host is
+/// rebuilt from snapshots. Receiving a snapshot creates temporary files, which the test can also damage.
 const SHORT_LOGS: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
-/// Number and size of filler messages, which make a snapshot large enough to be interrupted halfway.
+/// Number and size of filler messages. The messages make a snapshot so large that the test can interrupt its transfer.
 const STUFFING: usize = 40;
 const STUFFING_BYTES: usize = 200 << 10;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
@@ -43,7 +45,7 @@ const SERVE_WITHIN: Duration = Duration::from_secs(20);
 const REPAIR_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout for the first part of a snapshot to arrive at an empty host.
 const STAGED_WITHIN: Duration = Duration::from_secs(10);
-/// Time budget per damage, far above the normal duration on a busy machine.
+/// Time that each damage round adds to the test's timeout. A round normally takes far less, even on a busy machine.
 const DAMAGE_WITHIN: Duration = Duration::from_secs(20);
 const START_WITHIN: Duration = Duration::from_secs(120);
 /// Each kind of file in a store must be damaged at least once per this many rounds.
@@ -71,7 +73,7 @@ async fn run(damages: u64) -> Result<()> {
     for part in Part::ALL {
         evidence.require(format!("{part:?} damaged"), damages / PARTS_EVERY);
     }
-    // Require fewer damaged snapshot files, because only every second cluster uses snapshots.
+    // Require fewer rounds that damage a temporary snapshot file, because only every second cluster uses snapshots.
     evidence.require(format!("{:?} damaged", Part::Staged), damages / PARTS_EVERY / 4);
     let mut left = damages;
     for environment in [&[][..], &SHORT_LOGS].into_iter().cycle() {
@@ -90,7 +92,7 @@ async fn run(damages: u64) -> Result<()> {
     evidence.check()
 }
 
-/// State of the damage rounds on one cluster.
+/// State of the test while it damages files on one cluster, one file per round.
 struct Run<'a> {
     site: &'a mut Site,
     dice: &'a mut Dice,
@@ -119,7 +121,8 @@ impl Run<'_> {
             self.recover(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
             last = Some(victim);
         }
-        // Verify the host that was repaired last: with another host stopped, every write needs it for the quorum.
+        // Verify the host that was repaired last, by stopping another host. A write then reaches a quorum only if the
+        // repaired host works.
         let witness = self.another(last);
         self.stop(&mut ledger, witness).await?;
         self.site.start_host(witness)?;
@@ -139,11 +142,13 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Damages a part of a stopped host's store. First makes the host create that part if it is missing.
+    /// Damages a file of the kind `part` in a stopped host's store. If the store has no such file, first makes the host
+    /// create one.
     async fn damage(&mut self, ledger: &mut Ledger, victim: usize, part: Part) -> Result<Damage> {
         if files(self.site.data(victim), part)?.is_empty() {
             match part {
-                // To get SST files, restart the host: it writes them when it replays its write-ahead log.
+                // The store has no SST files yet. Restart the host, which writes SST files when it replays its
+                // write-ahead log.
                 Part::Table => {
                     self.site.start_host(victim)?;
                     self.site.wait_until_replicated(REPAIR_WITHIN).await?;
@@ -157,8 +162,9 @@ impl Run<'_> {
         self.site.damage(victim, part, kind, self.dice)?.context("the store has no such file")
     }
 
-    /// Starts a stopped host with its store corrupted, so that it switches to an empty store and receives snapshots.
-    /// Kills the host as soon as a staged snapshot file exists.
+    /// Kills a host while it receives a snapshot. First corrupts the stopped host's store and starts the host, which
+    /// then switches to an empty store and needs snapshots. The kill comes as soon as the host has written a temporary
+    /// snapshot file.
     async fn kill_while_receiving_snapshot(&mut self, victim: usize) -> Result<()> {
         let empties = self.site.damage(victim, Part::Current, Kind::Truncate, self.dice)?.context("no database")?;
         let before = store(self.site.data(victim))?;
@@ -170,7 +176,7 @@ impl Run<'_> {
                 "no part of a snapshot came within {STAGED_WITHIN:?} of {empties}"
             );
             self.site.supervise()?;
-            // Poll quickly, because a staged snapshot file exists only until the next part of the snapshot arrives.
+            // Poll quickly, because a temporary snapshot file exists only until the next part of the snapshot arrives.
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         self.site.kill_host(victim)?;

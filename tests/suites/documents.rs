@@ -84,7 +84,8 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
     .await;
 }
 
-/// Checks that Yjs and pycrdt read the same text. The test counts as skipped if either is not installed.
+/// Checks that Yjs and pycrdt both read the text `end` from the document. If either library is not installed, the test
+/// is reported as skipped.
 async fn check_yjs_and_pycrdt_read_text(cluster: &Cluster, room: &str, end: &str) -> Result<()> {
     let (gateway, token) = (cluster.address(), cluster.token("reader").await?);
     for protocol in [Protocol::YWebsocket, Protocol::Pycrdt] {

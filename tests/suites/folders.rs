@@ -35,19 +35,21 @@ async fn size(client: &Client) -> Result<u64> {
     Ok(response.await?.queue.context("a queue")?.size)
 }
 
-/// Returns a request id that is unique within this process, which is enough for a new cluster.
+/// Returns a request id that is unique within this process. A globally unique id is not needed, because each test
+/// starts a new cluster.
 fn uuid() -> String {
     use std::sync::atomic::{AtomicU64, Ordering};
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("write-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// Expected store numbers. A host's first store has number 1. A store that replaces it gets a higher number, derived
-/// from its creation time.
+/// Ranges of store numbers that the tests expect. A host's first store (its RocksDB database) has number 1. A
+/// replacement store gets a higher number, derived from its creation time.
 const FIRST: RangeInclusive<u64> = 1..=1;
 const LATER: RangeInclusive<u64> = 2..=u64::MAX;
 
-/// Waits until a host serves from a store numbered within `stores` and is a voter in all groups.
+/// Waits until a host serves requests, is a voter in all Raft groups, and uses a store whose number is in the range
+/// `stores`.
 async fn rebuilt(cluster: &Cluster, host: usize, stores: RangeInclusive<u64>) -> Result<()> {
     wait_until_serving_at_address(cluster, cluster.host_address(host), stores).await
 }
@@ -88,7 +90,7 @@ async fn a_lost_store_is_rebuilt_and_an_older_folder_copy_is_refused() -> Result
         rebuilt(&cluster, 2, LATER).await?;
         send(&client, 5).await?;
 
-        // With another host down, every write needs the rebuilt host for its quorum.
+        // Kill host 0. A write now reaches a quorum only if the rebuilt host works.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 20, "not everything acknowledged is there");
@@ -162,8 +164,8 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
     .await
 }
 
-/// Waits until the cluster id is recorded in a data folder. The cluster already serves when a majority of hosts is
-/// initialised, so the remaining host may record the id later.
+/// Waits until a host has recorded the cluster id in its data folder. A cluster serves requests as soon as a majority
+/// of its hosts is initialised, so a successful request does not prove that this host has the id.
 async fn wait_until_cluster_id_is_recorded(folder: &Path) -> Result<()> {
     eventually("a folder that knows its cluster", || async { identity(folder, "cluster").map(drop) }).await
 }
@@ -231,7 +233,7 @@ async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<(
         cluster.stop_host(2).await?;
         wait_until_serving_at_address(&cluster, &address, FIRST).await?;
 
-        // Kill another host, so that every write needs the new process on the old folder for its quorum.
+        // Kill host 0. A write now reaches a quorum only if the process that took over host 2's folder works.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 15, "not everything acknowledged is there");

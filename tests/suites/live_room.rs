@@ -24,12 +24,13 @@ use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
 const MEMBERS: usize = 20;
-/// Time for which the members act.
+/// Time for which the simulated room members keep performing random actions.
 const LIVELY_FOR: Duration = Duration::from_secs(60);
 const SEED: u64 = 0xc0ac;
-/// Presence lease: the shortest that a participant may request.
+/// Lease that keeps a participant listed in the room. The value is the shortest lease that a participant may request.
 const LEASE: Duration = Duration::from_secs(5);
-/// Tolerance for detecting the end of a lease by polling.
+/// Extra time allowed for a participant to disappear after its lease ends, because the test only polls the participant
+/// list.
 const LEASE_SLACK: Duration = Duration::from_secs(2);
 
 /// Reads the room's stored messages, by revision.
@@ -229,9 +230,9 @@ async fn a_crashed_participant_is_removed_when_its_lease_expires() {
         let lingered = died.elapsed();
         eprintln!("gone {lingered:.2?} after its client was killed, lease {LEASE:?}");
         ensure!(lingered <= LEASE + LEASE_SLACK, "a ghost stayed for {lingered:?}");
-        // The participant must stay listed for a while after its connection is lost, because it might reconnect.
-        // Require only a third of the lease, because the lease was last renewed some time before the connection was
-        // dropped.
+        // The participant must stay listed for a while after its connection is lost, because it might reconnect. Part
+        // of the lease had already passed when the connection was dropped, so require only a third of the lease
+        // duration.
         ensure!(lingered >= LEASE / 3, "it was gone after {lingered:?}, before its lease ended");
         Ok(())
     })

@@ -1,9 +1,9 @@
-//! Minimal scenarios, one for each planted bug: a deliberate bug that the fault-injection build can switch on. The
-//! mutation check runs each scenario with its bug enabled, and expects it to fail.
+//! Minimal scenarios, one for each planted bug. A planted bug is a deliberate bug that the fault-injection build can
+//! switch on. The mutation check runs each scenario with its bug enabled, and expects the scenario to fail.
 //!
-//! Without a planted bug they are ordinary tests. A failing scenario names the violated guarantee, see
-//! [`conclave_tests::violation`]. Each scenario enables its bug only at the step that it tests. Otherwise the bug could
-//! keep the cluster from bootstrapping, and that failure would prove nothing.
+//! Without a planted bug, the scenarios are ordinary tests. A failing scenario names the violated guarantee, see
+//! [`conclave_tests::violation`]. Each scenario enables its bug only at the step that it tests. A bug that is enabled
+//! from the start could keep the cluster from bootstrapping, and that failure would prove nothing.
 
 use std::time::{Duration, SystemTime};
 
@@ -32,7 +32,8 @@ const ROOM: &str = "targets";
 /// Environment that disables the planted bug until a test enables it on a host.
 const NO_BUG: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
 
-/// Returns a layout with one shard. All writes then share one Raft log, whose last entry is the last item sent.
+/// Returns a cluster layout with three hosts and one shard. With one shard, all writes go to one Raft log, and the
+/// log's last entry is the last item sent.
 fn plain() -> Layout {
     Layout::plain(3, 1)
 }
@@ -41,7 +42,7 @@ fn layout_with_disk_images() -> Layout {
     Layout { disks: Disks::Images { mib: IMAGE_MIB }, ..plain() }
 }
 
-/// Restarts every host with the planted bug enabled.
+/// Restarts every host with the planted bug (a deliberate bug that the test must catch) switched on.
 async fn restart_with_bug(site: &mut Site) -> Result<()> {
     for host in 0..site.hosts() {
         site.cluster_mut().stop_host(host).await?;
@@ -140,8 +141,8 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
 /// Catches the planted bug that serves a read without confirming leadership.
 #[test]
 fn a_replica_without_a_majority_answers_no_read() {
-    /// Time for which the test keeps sending reads to the isolated host. Once the host has started, it refuses each
-    /// read at once.
+    /// Time for which the test keeps sending reads to the only running host. The period begins while the host is still
+    /// starting. Once the host is up, it refuses each read immediately.
     const ASKED_FOR: Duration = Duration::from_secs(4);
     with_faults("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
@@ -181,7 +182,8 @@ fn list_rooms() -> bytes::Bytes {
     ListRoomsRequest::default().encode_to_vec().into()
 }
 
-/// Returns the signed admin permissions that a gateway would attach to a request, for calling a host directly.
+/// Returns signed admin permissions, in the form in which a gateway attaches them to a request. With them, a test can
+/// call a host directly.
 async fn claims(site: &Site) -> Result<Vec<u8>> {
     let table = site.cluster().table().await?;
     let key = table.token_keys.values().next().context("the cluster has no token key")?;
@@ -198,8 +200,8 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
     Ok(sign_claims(&secret, &claims, now))
 }
 
-/// Catches the planted bug that keeps leadership across a restart. The test sets a long election timeout, so that the
-/// host is back before its leader lease ends.
+/// Catches the planted bug in which a restarted leader continues to lead in its old term. The test sets a long election
+/// timeout, so that the killed leader is back before its leader lease ends.
 #[test]
 fn a_restarted_leader_never_leads_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
@@ -252,12 +254,13 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
 #[test]
 fn a_snapshot_corrupted_in_transit_is_refused() {
     const BEHIND: usize = 2;
-    /// Numbers of items with and without the marker that the proxy corrupts. Together they trigger two log compactions,
-    /// after which the log holds only unmarked items. The proxy therefore corrupts only the snapshot, and no log entry.
+    /// Numbers of items with (`GENUINE`) and without (`PLAIN`) the marker bytes that the proxy corrupts. Together the
+    /// items trigger two compactions of the Raft log, which purge all marked items from the log. Marked items thus
+    /// reach the proxy only inside the snapshot.
     const GENUINE: usize = 150;
     const PLAIN: usize = 70;
-    /// Number of item bodies that the proxy corrupts. All of them fit into the first snapshot, so the snapshot arrives
-    /// intact when it is sent again.
+    /// Number of item bodies that the proxy corrupts. The proxy reaches this number during the first snapshot transfer,
+    /// so the second transfer arrives intact.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
     let furnish = |host: usize, place: NodeConfig| {
@@ -277,8 +280,8 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
             receipts.send_body(format!("item {number} is genuine").into()).await?;
         }
         receipts.send(PLAIN).await?;
-        // Keep sending until the other hosts have purged the entries that the stopped host needs. An append that is
-        // still in flight to the stopped host delays the purge until the append fails.
+        // Keep sending until the other hosts have purged the log entries that the stopped host is missing. The purge
+        // can take a while: the leader first waits for its last append request to the stopped host to fail.
         while !have_purged_past(site.cluster(), &[0, 1], end).await? {
             receipts.send(1).await?;
         }

@@ -27,7 +27,7 @@ struct Dev {
     folder: PathBuf,
     address: String,
     token: String,
-    /// The printed `export` line, followed by the suggested commands.
+    /// The shell commands that the startup message suggests, beginning with its `export` line.
     commands: Vec<String>,
 }
 
@@ -187,7 +187,8 @@ async fn a_data_folder_survives_restarts_and_refuses_other_clusters() -> Result<
     .await
 }
 
-/// Checks that a host with other cluster settings refuses a folder of the cluster in `data`.
+/// Checks that a host refuses to start on a data folder if its cluster settings differ from the folder's. `data` is the
+/// folder of a stopped `conclave dev` cluster.
 async fn check_other_cluster_refuses_folder(data: &Path) -> Result<()> {
     let plan: Value = serde_json::from_str(&std::fs::read_to_string(data.join("dev.json"))?)?;
     let token = plan["cluster_token"].as_str().context("a token")?;
@@ -279,7 +280,7 @@ async fn version_command_prints_release_commit_and_data_format() -> Result<()> {
     .await
 }
 
-/// Number of frames that the next test's session keeps in flight.
+/// Number of requests that the SIGTERM test below keeps in flight on its session.
 const IN_FLIGHT: usize = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -294,8 +295,8 @@ async fn sigterm_hands_over_leadership_without_breaking_sessions() -> Result<()>
         let mut replies = FuturesOrdered::new();
         let mut sent = 0_u64;
         let mut answered = 0_u64;
-        // Keep sending until the host has exited, and for a while longer, so that the test would also notice a pause
-        // caused by an election.
+        // Keep sending until the host has exited, and for a while longer. If the exit caused an election, the test
+        // would then see the pause in the replies.
         let mut stopping = Box::pin(async { cluster.stop_host(leader).await.map(|()| Instant::now()) });
         let mut stopped_at = None;
         while stopped_at.is_none_or(|at: Instant| at.elapsed() < PAUSE_LIMIT) {

@@ -1,10 +1,11 @@
 //! Tests power cuts under load: every acknowledged write survives, no matter which hosts lose power or when.
 //!
-//! Each host has its own disk, and a power cut discards all unsynced data on it. A third of the cuts hit one host, a
-//! third a majority, and a third all hosts at once. Some cuts hit hosts that are still starting.
+//! Each host has its own disk, and a power cut discards all unsynced data on that disk. A third of the cuts hit one
+//! host, a third hit a majority, and a third hit all hosts at once. Some cuts hit hosts that are still starting.
 //!
-//! Two loads run. The first (`Ledger`) records its acknowledged writes, which are compared with the cluster's data
-//! after each cut. The second uses every feature of rooms, and its history is checked at the end.
+//! Two workloads run. The first workload (`Ledger`) records its acknowledged writes, and the test compares them with
+//! the cluster's data after each cut. The second workload uses every feature of rooms, and the test checks its recorded
+//! requests and responses at the end.
 
 use std::time::Duration;
 
@@ -16,30 +17,35 @@ use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::{Dice, seed_of_run};
 use conclave_workload::load::{Load, Workload};
 
-/// Number of power cuts in `cargo xtask test`: at least six of each kind, in about 90 seconds. A long run for a report
-/// uses 100.
+/// Number of power cuts in `cargo xtask test`, which takes about 90 seconds for them. Each kind of cut (one host, a
+/// majority, all hosts) occurs at least six times. A long run for a test report uses 100 cuts.
 const CUTS: u64 = 20;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
-/// Number of rooms for the load that is verified after each power cut. They are enough to cover most shards.
+/// Number of rooms whose acknowledged writes are verified after each power cut. With this many rooms, most shards hold
+/// at least one.
 const ROOMS: usize = 6;
-/// Number of rooms for the second load, whose history is checked at the end of the test.
+/// Number of rooms for the workload that uses every feature. The test checks that workload's recorded requests and
+/// responses at the end.
 const CHECKED_ROOMS: usize = 2;
-/// Minimum number of operations of each kind per power cut. With fewer, the history check would prove too little.
+/// Minimum number of operations of each kind per power cut. With fewer operations, the final check of the recorded
+/// history would have too little to verify.
 const OPERATIONS_A_CUT: u64 = 2;
 /// The load must send at least one large item (1 KiB or more) per this many power cuts.
 const CUTS_A_LARGE_ITEM: u64 = 2;
-/// Maximum random delay between writes resuming and the next power cut. It is long enough for RocksDB flushes and
-/// filesystem writeback to happen in between.
+/// Maximum random delay from the moment when writes succeed again to the next power cut. The delay leaves time for
+/// RocksDB flushes and filesystem writeback.
 const LONGEST_CALM: Duration = Duration::from_millis(1_500);
-/// Maximum random delay from a restart to a repeated cut, which hits hosts during log replay and elections.
+/// Maximum random delay between restarting hosts and cutting their power a second time. The second cut hits the hosts
+/// during log replay and elections.
 const LONGEST_RECOVERY: Duration = Duration::from_millis(1_000);
 /// On average, one in this many power cuts is followed by a second cut while the hosts are still starting.
 const RECOVERY_EVERY: usize = 4;
 /// Timeout for writes to resume after all hosts are restarted.
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
-/// Time budget per cut, far above the normal duration on a busy machine.
+/// Time that each power cut adds to the test's timeout. A cut and its recovery normally take far less, even on a busy
+/// machine.
 const CUT_WITHIN: Duration = Duration::from_secs(30);
 const START_WITHIN: Duration = Duration::from_secs(120);
 
@@ -118,7 +124,7 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
     evidence.check()
 }
 
-/// Kinds of power cuts, each with its number of hosts.
+/// Kinds of power cuts, each with the number of hosts that lose power.
 const KINDS: [(&str, usize); 3] =
     [("power cut of one host", 1), ("power cut of a majority", 2), ("power cut of all", 3)];
 

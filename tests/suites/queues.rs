@@ -31,18 +31,18 @@ const GROUPS: u64 = 3;
 const KILL_AFTER: usize = 120;
 const MAX_ATTEMPTS: u32 = 3;
 const DELAY: Duration = Duration::from_secs(4);
-/// Maximum time by which a delayed item may be delivered early. It equals the allowed clock difference between the old
-/// and the new leader.
+/// Maximum time by which a delayed item may be delivered early. The clocks of the old and the new leader are allowed to
+/// differ by this much.
 const EARLY_AT_MOST: Duration = Duration::from_secs(2);
-/// Lease duration. A delivery that is lost when the leader dies is repeated after its lease expires, so the lease is
-/// short enough to expire within the test.
+/// Lease duration of a delivery. If a delivery is lost when the leader dies, the queue delivers the item again only
+/// after the lease expires. The lease is short, so that this happens within the test.
 const LEASE: Duration = Duration::from_secs(5);
 const WINDOW: u32 = 32;
 /// Timeout of one send attempt, after which the same request is sent again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 const ALL_WITHIN: Duration = Duration::from_secs(50);
 
-/// Kind of a test item, derived from its number.
+/// The way in which the test sends and processes an item. The item's number determines its kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ItemKind {
     Plain,
@@ -89,7 +89,7 @@ async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     Ok(began)
 }
 
-/// A pending ack or nack. It yields the item's number and a flag, which is true only for an ack that took effect.
+/// An ack or nack in flight. The future yields the item's number, and true if the request was an ack that took effect.
 type Settling = BoxFuture<'static, (u64, Result<bool, ClientError>)>;
 
 /// A streaming consumer that processes several items concurrently.
@@ -105,7 +105,8 @@ struct Worker {
 }
 
 impl Worker {
-    /// Consumes until the queue is empty. Signals `enough` when enough items are acked for the leader to be killed.
+    /// Consumes until the queue is empty. After `KILL_AFTER` items are acked, signals on `enough` that the test can
+    /// kill the leader.
     async fn work(mut self, client: Client, enough: oneshot::Sender<()>) -> Result<Worker> {
         let session = Session::open(&client, &format!("rooms/{ROOM}")).await?;
         let (resource, consumer) = (QUEUE.to_owned(), "worker".to_owned());
@@ -127,7 +128,8 @@ impl Worker {
                         *self.counted.entry(number).or_default() += 1;
                     }
                     if self.counted.len() >= KILL_AFTER && let Some(enough) = enough.take() {
-                        // The receiver may already have been dropped.
+                        // Signal that the leader can be killed. Ignore the error that occurs if the receiver was
+                        // already dropped.
                         let _ = enough.send(());
                     }
                 }

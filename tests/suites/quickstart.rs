@@ -1,9 +1,9 @@
-//! Runs the commands of the README, the quick start and the page on state, exactly as written, against a real cluster.
-//! Runs the quick start also with the packaged binary, and tests what `conclave doctor` reports for mistakes.
+//! Runs the commands of the README, the quick start and `docs/state.md`, exactly as written, against a real cluster.
+//! Also runs the quick start with the packaged binary, and tests what `conclave doctor` reports for a wrong setup.
 //!
-//! Every line of an `sh` block is a command, and the following `text` block is its expected output; `…` matches text
-//! that varies between runs. A block that has background commands or keeps output in a variable runs as a whole, in
-//! bash. Only the build commands in [`BUILDS`] are skipped.
+//! Every line of an `sh` block is a command. The `text` block after it holds the expected output, in which `…` matches
+//! text that varies between runs. If an `sh` block starts background commands or stores output in a variable, the whole
+//! block runs in one bash. Only the build commands in [`BUILDS`] are skipped.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -87,8 +87,8 @@ async fn run_and_collect_output_lines(mut shell: Command, environment: &[(&str, 
     Ok(String::from_utf8(output.stdout)?.lines().map(str::to_owned).collect())
 }
 
-/// Runs a block in bash as if typed interactively, and returns its output lines. All processes that it starts end with
-/// that bash at the latest.
+/// Runs a block of commands in bash as if typed interactively, and returns the output lines. No process that the block
+/// starts outlives the bash process.
 async fn type_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     const AS_A_PERSON: &str = "set -em; shopt -s expand_aliases; alias conclave='setpriv --pdeathsig KILL conclave'";
     let (folder, block) = (TempDir::new()?, replace_ports_with_free_ones(block)?);
@@ -129,7 +129,8 @@ fn line_matches_expected(printed: &str, shown: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Returns the path of a file in the checkout that runs the test, which may differ from the one that compiled it.
+/// Returns the path of a file in the checkout in which the test runs. The test binary may have been compiled in a
+/// different checkout.
 fn path_in_checkout(path: &str) -> Result<PathBuf> {
     Ok(Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("..").join(path))
 }
@@ -145,12 +146,13 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
     Cluster::start_with_node_configs(folder, vec![host], gateway, 4)
 }
 
-/// Runs all commands of a page with `program`, against a new cluster of the same binary.
+/// Starts a cluster from the binary `program`, and runs all commands of the documentation page at `path` with the same
+/// binary.
 async fn run_commands_of_page(path: &str, program: &Path) -> Result<()> {
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
-    // Wait until the cluster serves, using a room that the pages do not use.
+    // Wait until the cluster serves requests, by creating a room. The documentation pages do not use this room's name.
     cluster.client_with_room("dev", "born").await?;
     run_commands_against_cluster(path, &program, &cluster).await
 }
@@ -162,7 +164,7 @@ async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Clus
     symlink(program, bin.path().join("conclave"))?;
     let environment = [
         ("PATH", format!("{}:{}", bin.path().display(), std::env::var("PATH")?)),
-        // The variables that `conclave dev` prints.
+        // Set the environment variables that `conclave dev` tells the user to export.
         ("CONCLAVE_GATEWAY_HOSTS", cluster.host_address(0).to_owned()),
         ("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN.to_owned()),
         ("CONCLAVE_ADDRESS", cluster.address()),
@@ -209,8 +211,8 @@ async fn the_state_commands_and_recipes_print_the_documented_output() -> Result<
         let program = std::path::absolute(binary()?)?;
         let cluster = start_cluster(&program)?;
         let client = cluster.client_with_room("dev", "first-room").await?;
-        // A new cluster refuses state methods until it has raised its feature level. Deleting an absent entry tests
-        // for that without changing the room.
+        // A new cluster refuses the methods for room state until it has raised its feature level. Wait for that by
+        // retrying the deletion of an entry that does not exist, which leaves the room unchanged.
         let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
         eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
         run_commands_against_cluster("docs/state.md", &program, &cluster).await
@@ -229,7 +231,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     let folder = TempDir::new()?;
     let mut pack = Command::new("sh");
     pack.arg(path_in_checkout(PACK)?).arg(std::path::absolute(binary()?)?).arg("test").arg(folder.path());
-    // Use fast compression. The setting for releases takes 45 s of processor time.
+    // Compress the package with a fast setting. The compression that real releases use takes 45 s of processor time.
     pack.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     let packed = run_and_collect_output_lines(pack, &[]).await.context(PACK)?;
     let [archive, package] = packed.as_slice() else { anyhow::bail!("not an archive and a package: {packed:?}") };
@@ -274,13 +276,14 @@ async fn check_service(root: &Path, role: &str) -> Result<()> {
     let mut doctor = Command::new(below_root(program));
     let output = doctor.args(["doctor", typed_role, "--output", "json", "--config"]).arg(&own).output().await?;
     let findings: Vec<Value> = serde_json::from_slice(&output.stdout)?;
-    // Check only the configuration. The other findings depend on this machine.
+    // Look only at what `conclave doctor` says about the configuration. Its other findings depend on the test machine.
     let accepted = findings.iter().any(|finding| finding["check"] == "configuration" && finding["verdict"] == "ok");
     ensure!(typed_role == role && accepted, "{command}: {findings:?}");
     Ok(())
 }
 
-/// Returns the checks for which `conclave doctor gateway` reports a problem. Its exit status must agree with them.
+/// Runs `conclave doctor gateway` and returns the names of the checks that found a problem. Also verifies that the
+/// command fails if and only if it found a problem.
 async fn problems(cluster: &Cluster, token: &str, listen: &str) -> Result<Vec<String>> {
     let hosts = cluster.host_address(0);
     let configuration = ["--hosts", hosts, "--cluster-token", token, "--listen", listen];

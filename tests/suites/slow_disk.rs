@@ -1,4 +1,4 @@
-//! Tests slow but working disks: clients wait longer, with no elections or errors.
+//! Tests slow but working disks. Clients wait longer, but get no errors, and no election takes place.
 
 use std::time::Duration;
 

@@ -42,7 +42,7 @@ struct CollectedSpan {
     parent: String,
 }
 
-/// A collector that keeps the spans of [`TRACE`].
+/// An OpenTelemetry collector that keeps the spans whose trace id is [`TRACE`].
 #[derive(Debug, Clone, Default)]
 struct Collector(Arc<Mutex<Vec<CollectedSpan>>>);
 
@@ -80,7 +80,8 @@ impl Collector {
         Ok(format!("http://{address}"))
     }
 
-    /// Returns each span's path from the caller, such as `gateway SendItems > host SendItems > host queue`.
+    /// Returns each span with its ancestors, outermost first, such as `gateway SendItems > host SendItems > host
+    /// queue`.
     fn paths(&self) -> Vec<String> {
         let seen = self.0.lock().clone();
         let path = |span: &CollectedSpan| {
@@ -241,7 +242,7 @@ async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()
         prometheus.start()?;
         let queries = queries()?;
         eventually("data for every panel", || async {
-            // The panels show rates, so keep generating load.
+            // Generate load on every retry: the dashboard panels show rates, which need counters that keep rising.
             work(&client).await?;
             for (title, query) in &queries {
                 if series(&address, query).await? == 0 {

@@ -15,7 +15,8 @@ const SECONDS: &str = "CONCLAVE_TORTURE_SECONDS";
 const DEFAULT_SECONDS: u64 = 60;
 /// Environment variable that names the file for the summary.
 const REPORT: &str = "CONCLAVE_REPORT";
-/// Duration of the run that needs no privileges, because it has no disk, network or clock faults.
+/// Duration of the torture run that injects only process faults. That run needs no privileges, because it has no disk,
+/// network or clock faults.
 const PROCESSES_ALONE: Duration = Duration::from_secs(20);
 /// Extra time for starting the cluster, reading all data back and checking the history.
 const EXTRA_TIME: Duration = Duration::from_secs(300);

@@ -80,7 +80,8 @@ async fn sixty_four_sessions_each_keep_their_send_order_despite_a_leader_kill() 
     .await;
 }
 
-/// Repeatedly adds the new events of `one` session to the total `all`, until that session has counted `until` events.
+/// Keeps adding the progress of one session (`one`) to the progress of all sessions (`all`). Returns when `one` has
+/// counted `until` events.
 async fn forward(one: &Progress, all: &Progress, until: u64) -> Result<()> {
     let mut look = tokio::time::interval(Duration::from_millis(20));
     let mut seen = 0;

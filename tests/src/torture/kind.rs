@@ -12,7 +12,7 @@ pub enum Kind {
     Kill,
     KillMajority,
     KillAll,
-    /// SIGTERM: the host hands its leaderships over.
+    /// The host gets SIGTERM, and transfers the leadership of its shards to other hosts before it exits.
     Stop,
     Pause,
     PauseMajority,
@@ -26,13 +26,13 @@ pub enum Kind {
     PowerCutMajority,
     PowerCutAll,
     DiskError,
-    /// The host's disk has no space, and later has space again.
+    /// The host's disk is filled up, and is freed again when the fault ends.
     DiskFull,
-    /// The host's disk fills up, and soon afterwards the host gets SIGKILL. Writes made after the disk filled up may
-    /// still be unsynced then.
+    /// The host's disk fills up, and soon afterwards the host gets SIGKILL. At the kill, writes made after the disk
+    /// filled up may still be unsynced.
     DiskFullThenKill,
     ClockJump,
-    /// A file of a stopped host is changed.
+    /// The host is stopped, and one file of its store is corrupted.
     Damage,
 }
 
@@ -41,7 +41,7 @@ pub enum Kind {
 pub enum Victims {
     Nobody,
     One,
-    /// One host that leads a room, while no other host has a fault.
+    /// One host that leads a room. The fault starts only while no other host has a fault.
     Leader,
     Two,
     Majority,
@@ -71,7 +71,8 @@ impl Kind {
         Kind::Damage,
     ];
 
-    /// Returns the kinds of faults that a site with this layout supports.
+    /// Returns the kinds of faults that can be injected into a test cluster with this `layout` of disks, network and
+    /// clocks.
     pub fn possible(layout: &Layout) -> Vec<Kind> {
         let has_images = matches!(layout.disks, Disks::Images { .. });
         let has_wires = layout.wires == Wires::Namespaces;
@@ -114,13 +115,13 @@ impl Kind {
         let range = match self {
             Kind::RestartGateway => (0, 0),
             Kind::KillMajority | Kind::KillAll | Kind::PowerCutMajority | Kind::PowerCutAll => (500, 2_500),
-            // The host must stay down for longer than an election takes. Otherwise the fault has no effect.
+            // Keep the host down for longer than an election takes. A shorter outage would have no effect.
             Kind::KillLeader | Kind::Kill | Kind::Stop | Kind::PowerCut => (1_000, 6_000),
             Kind::PauseMajority => (2_000, 5_000),
             Kind::Pause | Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => (3_000, 10_000),
             Kind::DiskError => (3_000, 8_000),
-            // Long enough to fill a segment of the write-ahead log. A host needs new disk space, and notices the full
-            // disk, only after that.
+            // Keep the disk full for long enough that the host fills a segment of its write-ahead log. The host needs
+            // new disk space only when a segment is full, and does not notice the full disk earlier.
             Kind::DiskFull | Kind::DiskFullThenKill => (4_000, 12_000),
             Kind::ClockJump => (5_000, 15_000),
             Kind::Damage => (500, 1_500),
@@ -128,14 +129,15 @@ impl Kind {
         (Duration::from_millis(range.0), Duration::from_millis(range.1))
     }
 
-    /// Returns true for network partitions. Only one partition may be active at a time: healing removes all firewall
-    /// rules, and would end a second partition too.
+    /// Returns true for network partitions. Only one partition may be active at a time, because healing a partition
+    /// removes all firewall rules, including those of any other partition.
     pub fn is_network_partition(self) -> bool {
         matches!(self, Kind::Isolate | Kind::CutFromPeers | Kind::OneWay)
     }
 
-    /// Returns true if this fault may start only when every replica exists and has caught up. Otherwise the effects of
-    /// an earlier fault could lengthen the measured failover, or combine with file damage to lose data.
+    /// Returns true if this fault may start only when every replica exists and has caught up. A replica that still lags
+    /// from an earlier fault could lengthen a measured failover. Together with file damage, such a replica could also
+    /// cause data loss.
     pub fn needs_full_replication(self) -> bool {
         matches!(self, Kind::KillLeader | Kind::Damage)
     }

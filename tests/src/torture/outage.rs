@@ -1,18 +1,20 @@
-//! Computes from a history the outage that each fault caused: the longest time without an acknowledged write.
+//! Computes the outage that each fault caused, from the recorded requests and responses. An outage is the longest time
+//! without an acknowledged write.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use conclave_workload::history::{Fault, History};
 
-/// Time after a fault is healed during which an outage is still attributed to it.
+/// Time after a fault is healed during which a gap in the writes still counts as caused by that fault.
 const AFTERMATH_US: u64 = 5_000_000;
-/// Maximum delay, after a host is killed, of a response that it had already sent.
+/// Maximum time after a kill at which a response from the killed host can still arrive.
 const ON_ITS_WAY_US: u64 = 300_000;
-/// A failover is measured only if no other fault was active for this long before the leader was killed.
+/// Time before a leader kill during which no other fault may have been active. If another fault was active, the
+/// failover is not measured.
 const CALM_US: u64 = 2_000_000;
 
-/// Durations of one kind, sorted.
+/// A sorted list of measured durations, such as the outage times of one kind of fault.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Distribution(Vec<Duration>);
 
@@ -45,9 +47,9 @@ impl Distribution {
     }
 }
 
-/// Returns the outage times, grouped by kind of fault. Each fault contributes one time for every room whose leader it
-/// hit. An outage time is the room's longest gap between acknowledged writes, from the start of the fault until shortly
-/// after the fault is healed.
+/// Returns the outage times, grouped by kind of fault. A fault yields one outage time for every room whose leader the
+/// fault hit. The outage time is the room's longest gap between two acknowledged writes. Gaps count from the start of
+/// the fault until shortly after the fault is healed.
 pub fn outage_times_by_fault_kind(history: &History) -> BTreeMap<String, Distribution> {
     let writes = writes(history);
     let mut durations: BTreeMap<String, Vec<Duration>> = BTreeMap::new();
@@ -62,8 +64,8 @@ pub fn outage_times_by_fault_kind(history: &History) -> BTreeMap<String, Distrib
     durations.into_iter().map(|(kind, durations)| (kind, Distribution::of(durations))).collect()
 }
 
-/// Returns the time from each fault of this kind to the next acknowledged write in its rooms. Skips faults that overlap
-/// another.
+/// Returns the failover times for faults of this kind. A failover time runs from the fault until writes to an affected
+/// room are acknowledged again. Skips faults that overlap another fault.
 pub fn failovers(history: &History, kind: &str) -> Distribution {
     let writes = writes(history);
     let mut durations = Vec::new();
@@ -95,9 +97,9 @@ fn longest(writes: &[u64], from: u64, until: u64) -> Option<Duration> {
     gaps.map(|pair| Duration::from_micros(pair[1] - pair[0].max(from))).max()
 }
 
-/// Returns the time at which writes resumed after a kill. Responses that were already in flight still arrive just after
-/// the kill, and must not count. So this takes the longest gap between writes that starts near the kill, and returns
-/// its end.
+/// Returns the time at which writes resumed after a leader was killed. The first response after the kill is not a
+/// reliable sign, because the killed leader may have sent it before it died. This function therefore finds the longest
+/// gap between writes that starts near the kill, and returns the end of that gap.
 fn first_write_after_failover(writes: &[u64], killed: u64) -> Option<u64> {
     let gaps = writes.windows(2).filter(|pair| pair[1] > killed && pair[0] <= killed + ON_ITS_WAY_US);
     gaps.max_by_key(|pair| pair[1] - pair[0].max(killed)).map(|pair| pair[1])

@@ -22,7 +22,7 @@ pub struct Summary {
     tally: Tally,
     outages: BTreeMap<String, Distribution>,
     failovers: Distribution,
-    /// Descriptions of the violations, or of required events that are missing.
+    /// Descriptions of the violated invariants, or of the operations and faults that occurred too rarely.
     wrong: Vec<String>,
     violations: usize,
 }

@@ -1,21 +1,23 @@
-//! Chooses the next fault: first every kind once, in an order set by the seed, then randomly by weight.
+//! Chooses the next fault. Each kind of fault first runs once, in an order set by the seed. After that, kinds are drawn
+//! at random according to their weights.
 //!
 //! A host has one fault at a time, and at most [`MAX_CONCURRENT_FAULTS`] faults are active. If the next fault needs
-//! more hosts than are free, it waits for active faults to end. For a limited time, no other fault may start ahead of
-//! it. Otherwise other faults would keep the hosts busy, and the rare kinds that need many hosts would never run.
+//! more hosts than are free, it waits for active faults to end. For a limited time, no other fault may overtake the
+//! waiting fault. Without this rule, other faults would keep the hosts busy, and the rare kinds that need many hosts
+//! would never run.
 
 use std::time::Duration;
 
 use super::kind::{Kind, Victims};
 use conclave_workload::dice::Dice;
 
-/// Maximum number of concurrent faults. A cluster of three hosts rarely reaches it, because a third fault rarely finds
-/// a host without a fault.
+/// Maximum number of concurrent faults. A cluster of three hosts rarely has this many, because two faults seldom leave
+/// a host free for a third.
 const MAX_CONCURRENT_FAULTS: usize = 3;
 /// Minimum and maximum interval between the starts of two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(2_500));
 
-/// Number of failed attempts to start the next fault before another kind is tried.
+/// Number of failed attempts to start a fault after which the schedule tries another kind of fault.
 const MAX_ATTEMPTS: usize = 8;
 
 /// A fault to inject: its kind, hosts and duration.
@@ -26,13 +28,14 @@ pub struct Choice {
     pub lasts: Duration,
 }
 
-/// Current state of the cluster, as input to the schedule.
+/// The facts about the cluster that decide which fault may start next.
 #[derive(Debug, Clone, Default)]
 pub struct Situation {
     pub active: Vec<Choice>,
     /// Hosts that lead a room.
     pub leaders: Vec<usize>,
-    /// True if every replica exists and has caught up. Checked only when the next fault requires it.
+    /// True if every replica exists and has caught up. The test queries the replicas only if the next fault needs a
+    /// fully replicated cluster.
     pub is_whole: bool,
 }
 
@@ -41,7 +44,7 @@ pub struct Schedule {
     dice: Dice,
     hosts: usize,
     kinds: Vec<Kind>,
-    /// Kinds that were drawn but not yet started, in FIFO order.
+    /// Kinds of faults that were chosen but not yet started, in FIFO order.
     waiting: Vec<Kind>,
     /// Number of failed attempts to start the fault at the front of `waiting`.
     failed_attempts: usize,

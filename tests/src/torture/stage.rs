@@ -21,14 +21,14 @@ use conclave_workload::load::{Begun, Faults};
 const LEADER_WITHIN: Duration = Duration::from_secs(1);
 /// Timeout for a host to hand over leadership and exit.
 const STOP_WITHIN: Duration = Duration::from_secs(10);
-/// Timeout for querying the replicas of all hosts.
+/// Timeout for asking all hosts whether their replicas have caught up.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(3);
 /// Size of a clock jump.
 const JUMP_SECONDS: i64 = 2 * 60 * 60;
-/// Time after a fault is healed during which a host may still exit because of it.
+/// Time after a fault is healed during which the test still attributes a host's exit to that fault.
 const AFTERMATH: Duration = Duration::from_secs(10);
-/// Maximum random delay between freeing a full disk and killing its host. RocksDB checks for free space every five
-/// seconds, so the kill may come before or after that check.
+/// Maximum random delay between freeing space on a full disk and killing the disk's host. RocksDB checks for free space
+/// every five seconds. With this delay, the kill may come before or after RocksDB notices the space.
 const KILLED_WITHIN: Duration = Duration::from_secs(8);
 /// Number of lines of each log that a failed run prints.
 const LOG_LINES: usize = 40;
@@ -39,19 +39,19 @@ pub struct FaultInjector {
     rooms: Vec<String>,
     active: Vec<Active>,
     dice: Dice,
-    /// For each host, the time until which an injected fault may cause it to exit.
+    /// For each host, the time until which the test accepts an exit as the result of an injected fault.
     excused: Vec<Option<Instant>>,
-    /// True for each host whose store was damaged. The host may detect the damage at any later time.
+    /// True for each host whose store the test has damaged. Such a host may detect the damage at any later time.
     damaged: Vec<bool>,
     unexplained: Vec<HostExit>,
-    /// Number of full disks that made their host exit.
+    /// Number of disk-full faults that made the host exit.
     full_disks_noticed: usize,
 }
 
 struct Active {
     choice: Choice,
     begun: Begun,
-    /// Time at which the fault is healed or moves to its next step.
+    /// Time at which the fault is healed. For a fault with several steps, the time of the next step.
     heal_at: Instant,
     disk: Disk,
 }
@@ -61,7 +61,7 @@ struct Active {
 enum Disk {
     HasSpace,
     Full,
-    /// The disk is full, and that has already made the host exit.
+    /// The disk is full, and the host has already exited for lack of space.
     FullAndNoticed,
 }
 
@@ -198,8 +198,8 @@ impl FaultInjector {
         let harm = *self.dice.pick(&[Harm::FlipBit, Harm::Truncate, Harm::Remove]);
         match self.site.damage(host, part, harm, &mut self.dice)? {
             Some(damage) => eprintln!("  {damage}"),
-            // The store has no file of the chosen kind. Damage the write-ahead log instead, which exists once the store
-            // has been written to.
+            // The store has no file of the chosen kind. Damage the write-ahead log instead, because every store that
+            // was written to has one.
             None => eprintln!("  {:?}", self.site.damage(host, Part::Log, harm, &mut self.dice)?),
         }
         Ok(())
@@ -255,13 +255,13 @@ impl FaultInjector {
         self.look().await
     }
 
-    /// Returns the number of host exits that no signal caused.
+    /// Returns the number of times that a host exited by itself, without getting a signal.
     pub fn endings(&self) -> usize {
         self.site.endings().len()
     }
 
-    /// Returns the number of full disks that made their host exit. The other disks were freed before the host needed
-    /// space.
+    /// Returns the number of disk-full faults that made the host exit. In the other disk-full faults, the test freed
+    /// the disk before the host needed space.
     pub fn full_disks_noticed(&self) -> usize {
         self.full_disks_noticed
     }

@@ -29,9 +29,10 @@ enum As {
     /// A token with every permission.
     Admin,
     Nobody,
-    /// The given `authorization` header.
+    /// The caller sends this string as its `authorization` header.
     Authorization(String),
-    /// A direct call to a host, bypassing the gateway, with these claims if any.
+    /// The caller bypasses the gateway and calls a host directly. The bytes, if any, are sent as the claims (the
+    /// caller's permissions) that a gateway would attach.
     ToHost(Option<Vec<u8>>),
 }
 

@@ -1,4 +1,5 @@
-//! A writer and a reader that work in the same room as the test cases. The reader must receive all writes, in order.
+//! The "companions": a well-behaved writer and reader that use the same room as the bad-input cases. The reader must
+//! receive all of the writer's writes, in order.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session, Subscription, UpdateKind};
@@ -28,8 +29,8 @@ pub struct Companions {
 
 /// The writer's session, and the channel that sends the final write count to the readers.
 type Writer = (Session, watch::Sender<Option<usize>>);
-/// Receiver of the writer's total number of writes, which is `None` until the writer has stopped. Each write posts one
-/// message and adds one letter to the document.
+/// Receiver of the writer's total number of writes. The value is `None` until the writer has stopped. Each write posts
+/// one message and adds one letter to the document.
 type End = watch::Receiver<Option<usize>>;
 
 impl Companions {
@@ -56,7 +57,8 @@ impl Companions {
 
     pub async fn finish(self) -> Result<()> {
         let _ = self.stop.send(());
-        // Keep the sender alive, because the readers still watch it for the final count.
+        // Keep the watch sender `_wrote` alive, because the readers still read the final number of writes from its
+        // channel.
         let (writer, _wrote) = self.writing.await??;
         self.reading_log.await?.context("the log")?;
         let text = self.reading_document.await?.context("the document")?;

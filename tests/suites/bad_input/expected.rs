@@ -46,7 +46,7 @@ pub fn nobody(participant: &str) -> Expected {
     refused(Code::NotFound, ErrorReason::ParticipantNotFound).with("participant", participant)
 }
 
-/// Expects the error for a cursor beyond the room's current revision.
+/// Expects the error for an `after_revision` that is higher than the room's current revision.
 pub fn ahead(after_revision: u64) -> Expected {
     let error = refused(Code::OutOfRange, ErrorReason::CursorAhead);
     error.with("after_revision", after_revision).telling("revision")

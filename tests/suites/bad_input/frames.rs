@@ -1,4 +1,5 @@
-//! Sessions with one mistake each. Either the frame gets an error status and the session continues, or the stream ends.
+//! Test cases that each make one mistake in a session. Either the faulty frame gets an error and the session continues,
+//! or the server ends the stream.
 
 mod live;
 mod queues;
@@ -32,7 +33,8 @@ pub struct Case {
 enum Outcome {
     /// The stream ends with this error.
     Ends(Expected),
-    /// The frame with sequence 1 gets this error, and the next frame succeeds.
+    /// The request (the frame with sequence number 1) gets this error. The stream stays open, and the next request
+    /// succeeds.
     Answers(Expected),
 }
 
@@ -158,11 +160,13 @@ fn malformed(place: &Fixture) -> Vec<Case> {
         ends("a frame of random bytes", vec![0xff; 40]),
         ends("a frame whose length is past its end", vec![0x08, 0x01, 0xaa, 0x01, 0x7f]),
         ends("a frame with two bodies", [ping.clone(), ping].concat()),
-        // The frame's body is field 21, `send_items`, and contains a malformed item.
+        // The frame's body is protobuf field 21, `send_items`, and contains a malformed item.
         ends("a frame with a malformed request", vec![0x08, 0x01, 0xaa, 0x01, 0x04, 0x12, 0x02, 0xff, 0xff]),
-        // Field 59: a durable request from a future protocol version.
+        // The frame's body is the unknown protobuf field 59, which simulates a durable request from a future protocol
+        // version.
         ends("a frame with an unknown durable body", vec![0x08, 0x01, 0xda, 0x03, 0x03, 1, 2, 3]),
-        // Field 90: a read request from a future protocol version.
+        // The frame's body is the unknown protobuf field 90, which simulates a read request from a future protocol
+        // version.
         ends("a frame with an unknown body", vec![0x08, 0x01, 0xd2, 0x05, 0x00]),
         ends("a frame with a sequence and no body", vec![0x08, 0x01]),
     ]
@@ -231,7 +235,8 @@ fn requests(place: &Fixture) -> Vec<Case> {
 }
 
 fn scopes(place: &Fixture) -> Vec<Case> {
-    // Allow reading the room, to check that the session continues.
+    // The token may only read the room. The test uses such a read to check that the session still works after the
+    // error.
     let rights = Rights { rooms: RoomRights { read: true, ..Default::default() }, ..Default::default() };
     let token = place.token("guest", AccessibleRooms::All, rights).expect("a token is made");
     let guest = place.raw.with_token(&token).expect("a header");
@@ -258,13 +263,14 @@ fn scopes(place: &Fixture) -> Vec<Case> {
     ]
 }
 
-/// Builds a case in which these frames, sent after `Hello`, end the session's stream.
+/// Builds a case that opens a session and sends `frames`. The server must end the stream with the `expected` error.
 fn ends(place: &Fixture, name: &'static str, mut frames: Vec<Bytes>, expected: Expected) -> Case {
     frames.insert(0, hello(ROOM));
     Case { name, client: place.admin.clone(), frames, outcome: Outcome::Ends(expected) }
 }
 
-/// Builds a case in which this frame, sent after `Hello`, gets an error status.
+/// Builds a case that opens a session and sends `frame`. The frame must get the `expected` error, and the stream must
+/// stay open.
 fn answers(place: &Fixture, name: &'static str, frame: Bytes, expected: Expected) -> Case {
     Case { name, client: place.admin.clone(), frames: vec![hello(ROOM), frame], outcome: Outcome::Answers(expected) }
 }

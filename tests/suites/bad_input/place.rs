@@ -24,7 +24,7 @@ pub const OTHER_ROOM: &str = "rooms/elsewhere";
 pub const DOCUMENT: &str = "rooms/here/documents/drafts/paper.md";
 const OTHER_DOCUMENT: &str = "rooms/here/documents/other";
 
-/// Name of the cluster in the `aud` of tokens.
+/// The name that identifies this cluster in a token's `aud` (audience) claim.
 pub const AUDIENCE: &str = "studio";
 
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -34,7 +34,7 @@ pub struct Fixture {
     pub raw: RawClient,
     /// Client connected directly to a host, bypassing the gateway.
     pub host: RawClient,
-    /// Raw client with an admin token.
+    /// Client that can send arbitrary bytes, with an admin token.
     pub admin: RawClient,
     /// Regular client with an admin token.
     pub client: Client,
@@ -90,7 +90,8 @@ impl Fixture {
         Ok(Fixture { raw, host, admin, client, key, gateway_address, host_address, processes })
     }
 
-    /// Returns a client on the shared gateway connection, with a valid token for these permissions.
+    /// Returns a client whose token is valid and grants `rights`. The client uses the fixture's shared connection to
+    /// the gateway.
     pub fn with(&self, participant: &str, rights: Rights) -> Result<RawClient> {
         self.raw.with_token(&self.token(participant, AccessibleRooms::All, rights)?)
     }

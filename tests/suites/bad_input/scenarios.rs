@@ -130,15 +130,16 @@ async fn resuming_a_session_ends_its_old_stream(place: &Fixture) -> Result<()> {
         Reply::SendItems(sent) => ensure!(sent.first_item == 2, "the older stream's frame had its effect: {sent:?}"),
         other => anyhow::bail!("{other:?}"),
     }
-    // The client has now used the new stream, so the resume token from the old stream must be refused.
+    // The client has now sent a request on the new stream. From then on, the server must refuse the old stream's resume
+    // token.
     let error = place.admin.attach(hello(ROOM, &welcome.resume_token)).await.err().context("attached")?;
     superseded.check(&error.into())?;
     newer.ask(3, Body::SendItems(send(queue, 1)));
     served(&mut newer, 3).await
 }
 
-/// A client resumes its session but misses the `Welcome` frame with the new resume token. It can resume again with its
-/// previous token, which ends the stream that it abandoned.
+/// A client resumes its session but misses the `Welcome` frame with the new resume token. The client must be able to
+/// resume again with its previous token. The server then ends the stream of the first resume attempt.
 async fn attached_again_with_the_same_token(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/unwelcome";
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -193,8 +194,8 @@ async fn more_bytes_than_the_window(place: &Fixture) -> Result<()> {
     let item = NewItem { body: vec![0; MAX_ITEM_BYTES].into(), ..Default::default() };
     let send = SendItemsRequest { parent: "rooms/here/queues/heavy".into(), items: vec![item], ..Default::default() };
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
-    // Number of frames that fit into the limit on unacknowledged bytes. It is one less than the item bodies alone would
-    // allow, because names and framing count too.
+    // Number of frames that fit into the limit on unacknowledged bytes. Subtract one, because the limit counts names
+    // and framing as well as the item bodies.
     let fit = (MAX_UNACKNOWLEDGED_BYTES / MAX_ITEM_BYTES - 1) as u64;
     for sequence in 1..=fit + 1 {
         session.ask(sequence, Body::SendItems(send.clone()));
@@ -216,7 +217,7 @@ async fn room_deleted_under_its_session(place: &Fixture) -> Result<()> {
     gone.check(&session.refusal().await?)?;
     let error = place.admin.attach(hello(room, &[])).await.err().context("attached")?;
     gone.check(&error.into())?;
-    // The name can be reused at once, for a new room.
+    // The deleted room's name can be used for a new room immediately.
     make_room(&place.client, room).await
 }
 
@@ -233,7 +234,8 @@ async fn resume_token_of_a_deleted_room_is_refused(place: &Fixture) -> Result<()
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())
 }
 
-/// Maximum sequence numbers work: no arithmetic on them overflows, in the host or in the state machine.
+/// A session works with sequence numbers up to `u64::MAX`: no arithmetic on them overflows, in the host or in the state
+/// machine.
 async fn maximum_sequence_numbers(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/ends";
     let sent_sequence = u64::MAX;
@@ -256,7 +258,7 @@ async fn maximum_sequence_numbers(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// A client that acknowledges replies which were never sent gets an error, and affects only its own session.
+/// A client that acknowledges replies which the server never sent gets an error. Other sessions are not affected.
 async fn acknowledging_what_was_never_sent(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/never";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -362,7 +364,7 @@ async fn exceeds(session: &mut RawSession, sequence: u64) -> Result<()> {
     refused(Code::ResourceExhausted, Reason::WindowExceeded).check(&error)
 }
 
-/// Sends a frame that only acknowledges the replies up to `acknowledged`, and then a request.
+/// Sends two frames: first an acknowledgement of all replies up to `acknowledged`, then the request `body`.
 fn acknowledging(session: &mut RawSession, sequence: u64, acknowledged: u64, body: Body) {
     session.send(&ClientFrame { acknowledged, ..Default::default() });
     session.ask(sequence, body);

@@ -1,6 +1,6 @@
 //! Hand-encoded Yjs updates and state vectors that no editor would produce.
 //!
-//! The worst of them were tried on yrs directly:
+//! Passed directly to yrs (the Rust port of Yjs), the worst of these inputs have the following effects:
 //! - Deep nesting overflows the stack, which ends the process.
 //! - Seven bytes with a huge element count make yrs reserve half a gigabyte.
 //! - Seven bytes can encode a range of 2^31 elements.
@@ -101,7 +101,7 @@ pub fn everything(client: u64) -> Bytes {
     update(client, 0, &blocks, &deleted)
 }
 
-/// Returns updates that validation refuses from their bytes alone, regardless of the document.
+/// Returns updates that are invalid in themselves. The server refuses them without looking at the document.
 pub fn refused() -> Vec<(&'static str, Bytes)> {
     let nested = |open: &[u8]| block(VALUES, &[vec![1], open.repeat(100_000), vec![126]].concat());
     let json = "[".repeat(100_000) + &"]".repeat(100_000);

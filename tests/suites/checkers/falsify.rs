@@ -1,12 +1,14 @@
-//! Mutations of a valid history, each simulating a bug in the cluster.
+//! Functions that falsify a valid history (the recorded requests and responses of a test load). Each function simulates
+//! one bug in the cluster.
 //!
-//! A mutation returns `None` if the history contains nothing that it can change.
+//! A function returns `None` if the history lacks the kind of operation that the function changes.
 
 use conclave_workload::history::{
     AckResult, Answer, Call, DeadLetter, DeadLetterReason, Delivery, Failure, History, ItemOptions, Operation, Outcome,
 };
 
-/// Mutates a history. Returns `None` if there is nothing to change.
+/// A function that changes a valid history so that it shows a bug. Returns `None` if the history lacks the kind of
+/// operation that the function changes.
 pub type Falsify = fn(&mut History) -> Option<()>;
 
 pub const ALL: [(&str, Falsify); 18] = [
@@ -145,7 +147,8 @@ fn exceed_max_attempts(history: &mut History) -> Option<()> {
         Outcome::Ok { answer: Answer::Received { deliveries }, .. } => deliveries.last_mut(),
         _ => None,
     })?;
-    // The checker allows up to nine deliveries per counted attempt. Use a delivery number just above that limit.
+    // Not every delivery counts towards `max_attempts`, so the checker allows up to `max_attempts` × 9 deliveries of an
+    // item. Set the delivery's number just above that limit.
     received.delivery.attempt = most * 9 + 1;
     Some(())
 }
@@ -184,7 +187,7 @@ fn last(history: &mut History, wanted: impl Fn(&Operation) -> bool) -> Option<&m
     history.operations.iter_mut().rev().find(|operation| wanted(operation))
 }
 
-/// Returns the room, queue and id of the first delivery that was received and acked.
+/// Finds the first delivery that was received and acked, and returns its room, queue and delivery id.
 fn acknowledged(history: &History) -> Option<(usize, u16, Delivery)> {
     history.operations.iter().find_map(|operation| {
         let (Call::Ack { queue, deliveries }, Some(Answer::Acked { results })) = (&operation.call, operation.answer())

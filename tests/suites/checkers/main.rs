@@ -1,4 +1,5 @@
-//! Tests the history checker: it must accept a run without faults, and reject every mutation of that run's history.
+//! Tests the checker that verifies a history (the recorded requests and responses of a test load). The checker must
+//! accept the history of a run without faults, and must reject each deliberately falsified copy of that history.
 //!
 //! Also checks that every guarantee in `docs/guarantees.md` names an existing test.
 
@@ -16,7 +17,8 @@ use conclave_workload::load::{Load, Workload};
 use conclave_workload::patience::eventually;
 
 const ROOMS: usize = 2;
-/// Required number of operations of each kind. The load reaches it in a few seconds.
+/// Minimum number of operations of each kind that the history must contain. The test load performs this many within a
+/// few seconds.
 const OPERATIONS: u64 = 40;
 
 /// Runs the load on a cluster without faults and returns the history.
@@ -73,7 +75,7 @@ fn a_history_is_the_same_after_writing_and_reading_it() -> Result<()> {
     Ok(())
 }
 
-/// Every row of `docs/guarantees.md` names its tests as `file`: `test`.
+/// Every table row in `docs/guarantees.md` must name existing tests, in the form `file`: `test`.
 #[test]
 fn every_documented_guarantee_names_existing_tests() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;

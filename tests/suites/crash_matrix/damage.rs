@@ -12,7 +12,8 @@ use conclave_workload::patience::eventually;
 
 use super::{ROOM, VICTIM, plain};
 
-/// A power cut during a write leaves a partial record. All records before it stay valid.
+/// A power cut during a write leaves a partial record at the end of the write-ahead log. The host must keep its store,
+/// because all earlier records are still valid.
 #[test]
 fn a_torn_log_tail_is_not_treated_as_corruption() {
     with_faults("damage::a_torn_log_tail_is_not_treated_as_corruption", plain(), &[], async |site| {
@@ -29,7 +30,8 @@ fn a_torn_log_tail_is_not_treated_as_corruption() {
     });
 }
 
-/// The host never serves from the corrupt store. It starts an empty store, which its peers fill.
+/// A host with a corrupt write-ahead log must not serve from that store. The host creates an empty store and rebuilds
+/// its replicas from its peers.
 #[test]
 fn a_host_whose_log_is_corrupt_is_rebuilt() {
     with_faults("damage::a_host_whose_log_is_corrupt_is_rebuilt", plain(), &[], async |site| {
@@ -45,7 +47,8 @@ fn a_host_whose_log_is_corrupt_is_rebuilt() {
     });
 }
 
-/// The host crashes after marking its store as damaged and before creating the new one. The mark must survive.
+/// The host crashes after marking its store as damaged, but before creating a replacement store. After the restart, the
+/// old store must still be marked as damaged.
 #[test]
 fn a_store_marked_as_damaged_is_still_replaced_after_a_crash() {
     with_faults("damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash", plain(), &[], async |site| {

@@ -1,5 +1,5 @@
-//! Crash tests for the last step of a document compaction, the swap, which replaces the stored updates with their
-//! merged form.
+//! Crash tests for the last step of a document compaction. That step, the swap, replaces the stored updates with one
+//! merged update.
 
 use std::time::Duration;
 
@@ -16,11 +16,12 @@ use tokio::time::timeout;
 
 use super::{ROOM, VICTIM, layout_with_disk_images};
 
-/// Number of pastes: enough to trigger a document compaction, which starts at 64 KiB of updates.
+/// Number of large text insertions. Together they exceed 64 KiB of updates, the size at which a document compaction
+/// starts.
 const PASTES: usize = 12;
 const PASTE_BYTES: usize = 8 << 10;
-/// Timeout of one attempt to push an update. Without it, the push would hang while the leader is paused at its crash
-/// point.
+/// Timeout of one attempt to push an update. Without the timeout, the push would hang while the leader is paused at its
+/// crash point.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
 /// Crashes a host just before, and just after, compaction replaces a document's updates with their merged form. The

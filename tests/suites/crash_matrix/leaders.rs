@@ -62,7 +62,7 @@ fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
 /// leader must therefore end the session's stream itself.
 #[test]
 fn a_deposed_leader_ends_its_streams_itself() {
-    /// Time for an election and for the session to resume on the new leader.
+    /// Timeout for the send. The timeout allows for an election, and for the session to resume on the new leader.
     const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
     let layout = Layout { wires: Wires::Namespaces, ..plain() };
     with_faults("leaders::a_deposed_leader_ends_its_streams_itself", layout, &[], async |site| {

@@ -9,8 +9,8 @@ use super::{
     ALL, ROOM, SHORT_LOG, VICTIM, layout_with_disk_images, pause_follower_at_crash_point, pause_leader_at_crash_point,
 };
 
-/// The leader loses power after writing a log entry but before syncing it. The send was never acknowledged, so the
-/// sender retries, and the item must be stored exactly once.
+/// The leader loses power after writing a log entry but before syncing it. The client got no acknowledgement, so it
+/// sends the item again. The queue must end up with exactly one copy of the item.
 #[test]
 fn power_cut_before_log_sync_loses_no_acknowledged_write() {
     with_faults(
@@ -29,7 +29,7 @@ fn power_cut_before_log_sync_loses_no_acknowledged_write() {
     );
 }
 
-/// A follower loses power after syncing a log entry, and restarts. The other follower is kept down, so the leader can
+/// A follower loses power after syncing a log entry, and restarts. The test kills the other follower, so the leader can
 /// commit only if the restarted follower's log is usable.
 #[test]
 fn a_synced_entry_survives_a_follower_power_cut() {
@@ -47,8 +47,8 @@ fn a_synced_entry_survives_a_follower_power_cut() {
     });
 }
 
-/// A host loses power after writing its vote but before syncing it. Losing the vote is safe: the candidate never
-/// received it, so the host may vote for another candidate.
+/// A host loses power after writing its Raft vote but before syncing it. Losing the vote is safe, because the host had
+/// not yet replied to the candidate. After its restart, the host may vote for another candidate.
 #[test]
 fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
     with_faults(
@@ -63,8 +63,8 @@ fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
             receipts.send(10).await?;
             let leader = site.cluster().leader_of(ROOM).await?;
             site.kill_host(leader)?;
-            // Wait until the victim pauses while writing its vote. It must vote, because with the leader down no election
-            // succeeds without it.
+            // Wait until the host `VICTIM` pauses at its crash point, while writing its Raft vote. That host is sure to
+            // vote: with the leader down, a candidate needs both remaining hosts.
             site.stopped(VICTIM).await?;
             site.cut_power(&[VICTIM])?;
             site.start_without_crash_point(VICTIM)?;
@@ -91,8 +91,8 @@ fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
     );
 }
 
-/// Power is cut while a log purge is queued. The state applied from the purged entries is written before the purge, so
-/// a crash cannot keep the purge and lose that state.
+/// The test cuts the power while a purge of the Raft log is queued. A host writes the state that results from the
+/// purged entries before it writes the purge. So if the purge survives the crash, that state survives too.
 #[test]
 fn power_cut_during_log_purge_loses_no_applied_state() {
     with_faults(

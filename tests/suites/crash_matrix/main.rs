@@ -45,7 +45,8 @@ const OTHERS: [usize; 2] = [1, 2];
 const SHORT_LOG: [(&str, &str); 2] =
     [("CONCLAVE_HOST_COMPACT_AFTER_ENTRIES", "100"), ("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10")];
 
-/// Returns a layout with disk images, which supports power cuts.
+/// Returns a cluster layout in which each host stores its data on a disk image, so that the test can simulate power
+/// cuts.
 fn layout_with_disk_images() -> Layout {
     Layout { disks: Disks::Images { mib: IMAGE_MIB }, ..plain() }
 }
@@ -54,7 +55,7 @@ fn plain() -> Layout {
     Layout::plain(3, 1)
 }
 
-/// Makes the victim the leader, with a crash point set, and sends items until it pauses there.
+/// Makes the host `VICTIM` the leader, and sends items until that host pauses at the crash point `point`.
 async fn pause_leader_at_crash_point(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
     receipts.send(5).await?;
     site.restart_with_crash_point(VICTIM, point)?;
@@ -64,7 +65,7 @@ async fn pause_leader_at_crash_point(site: &mut Site, mut receipts: Receipts, po
     Ok(sending)
 }
 
-/// Makes the host under test (`VICTIM`) a follower with a crash point set, and sends items until it pauses there.
+/// Makes the host `VICTIM` a follower, and sends items until that host pauses at the crash point `point`.
 async fn pause_follower_at_crash_point(site: &mut Site, mut receipts: Receipts, point: &str) -> Result<Sending> {
     site.make_leader(ALL[1], ROOM).await?;
     receipts.send(5).await?;

@@ -1,4 +1,5 @@
-//! Crash tests in which a follower has missed purged log entries and crashes while it receives a snapshot.
+//! Crash tests for a follower that crashes while it receives a snapshot. The follower needs the snapshot because it has
+//! missed log entries that the leader has since purged.
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
@@ -10,22 +11,24 @@ use conclave_tests::status::{have_purged_past, highest_log_index};
 
 use super::{OTHERS, ROOM, SHORT_LOG, VICTIM, layout_with_disk_images};
 
-/// Minimum number of items sent while the host under test is down. They are enough to trigger two compactions of the
-/// Raft log.
+/// Minimum number of items to send while the host under test is down. This many items make the other hosts compact
+/// their Raft log twice.
 const MISSED: usize = 220;
-/// Size of each item. The items make the snapshot too large to install as one write batch, so the receiver writes it to
-/// temporary SST files.
+/// Size of each item. With items this large, the snapshot does not fit into one write batch, so the receiving host
+/// writes the snapshot to temporary SST files.
 const BODY_BYTES: usize = 16 << 10;
-/// Number of 256 KiB snapshot parts after which the receiver has written temporary SST files.
+/// Number of 256 KiB snapshot parts that a host receives before it crashes. After this many parts, the host has written
+/// temporary SST files.
 const SOME_PARTS: usize = 8;
 
-/// Sends items until the victim needs a snapshot, then waits until it pauses at `point`. Returns the receipts.
+/// Makes the host `VICTIM` fall so far behind that it needs a snapshot, and waits until that host pauses at the crash
+/// point `point`. Returns the record of acknowledged items.
 async fn pause_snapshot_receiver_at_crash_point(site: &mut Site, point: &str) -> Result<Receipts> {
     let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
     let end = highest_log_index(site.cluster()).await?;
     site.kill_host(VICTIM)?;
-    // Keep sending until the other hosts have purged the entries that the killed host needs. An append that is still in
-    // flight to the killed host delays the purge until the append fails.
+    // Keep sending until the other hosts have purged the log entries that the killed host is missing. The purge can
+    // take a while: the leader first waits for its last append request to the killed host to fail.
     while receipts.acknowledged() < MISSED || !have_purged_past(site.cluster(), &OTHERS, end).await? {
         let mut body = format!("item {}", receipts.acknowledged()).into_bytes();
         body.resize(BODY_BYTES, b'.');
@@ -37,7 +40,7 @@ async fn pause_snapshot_receiver_at_crash_point(site: &mut Site, point: &str) ->
     Ok(receipts)
 }
 
-/// Restarts the victim, makes it the leader, and checks that it serves all acknowledged items.
+/// Restarts the crashed host (`VICTIM`), makes it the leader, and checks that it serves all acknowledged items.
 async fn restart_victim_and_check_items(site: &mut Site, mut receipts: Receipts) -> Result<()> {
     receipts.send(10).await?;
     site.start_without_crash_point(VICTIM)?;
@@ -59,7 +62,7 @@ fn a_partly_received_snapshot_is_deleted_after_a_crash() {
     with_faults(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts =
             pause_snapshot_receiver_at_crash_point(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
-        // Kill without a power cut, so that the staged files stay on the disk.
+        // Kill the host without a power cut, so that the temporary snapshot files stay on the disk.
         site.kill_host(VICTIM)?;
         ensure!(staged(site)? > 0, "nothing was staged, so nothing is left to delete");
         restart_victim_and_check_items(site, receipts).await

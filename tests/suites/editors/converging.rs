@@ -143,7 +143,8 @@ async fn random_edits_through_two_gateways_converge() {
         for editor in &mut editors {
             editor.event("scribbled").await?;
         }
-        // Open one more editor per client library, so that the comparison covers Yjs and pycrdt as well as the hosts.
+        // Open one new editor per client library. The comparison below then also checks how Yjs and pycrdt load the
+        // stored document.
         for protocol in scene.protocols() {
             editors.push(scene.editor(protocol, document).await?);
         }

@@ -1,10 +1,10 @@
-//! Unmodified Yjs clients play random editing histories against a room. In the end, all copies of the document must be
-//! equal.
+//! Unmodified Yjs clients perform random sequences of edits ("histories") on a document in a room. In the end, all
+//! copies of the document must be equal.
 //!
-//! `tests/editors/histories.mjs` plays one history and compares the copies. It defines the editors' actions, and the
-//! content that the room may omit. A history's seed determines everything except timing, and `CONCLAVE_SEED` sets the
-//! first seed. When a history fails, the test shrinks it to fewer steps and editors, and prints the smallest one that
-//! still fails.
+//! The script `tests/editors/histories.mjs` plays one history and compares the copies. The script defines the editors'
+//! actions, and which content the room is allowed to omit. A history's seed determines everything except timing, and
+//! `CONCLAVE_SEED` sets the first seed. When a history fails, the test retries it with fewer steps and editors, and
+//! prints the smallest history that still fails.
 
 use std::env;
 use std::process::Stdio;
@@ -30,20 +30,21 @@ const DEFAULT_SECONDS: u64 = 10;
 const EDITORS: usize = 4;
 const STEPS: usize = 40;
 
-/// Maximum time for which new histories are started on one cluster. The rest of the test timeout is left for finishing
-/// the last history, and for shrinking it if it fails.
+/// Maximum time for which the test starts new editing histories on one cluster. The rest of the test timeout is
+/// reserved for finishing the last history and, if that history fails, for shrinking it.
 const ROUND: Duration = Duration::from_secs(40);
 /// Timeout of one history, far above its normal duration.
 const HISTORY_WITHIN: Duration = Duration::from_secs(50);
 const SHRINK_WITHIN: Duration = Duration::from_secs(45);
 
-/// A random history, possibly shrunk to fewer editors or steps.
+/// A random sequence of editing steps, determined by a seed. The test shrinks a failing sequence to fewer editors or
+/// steps.
 #[derive(Debug, Clone)]
 struct History {
     seed: u32,
     /// Numbers of the editors that take part.
     editors: Vec<usize>,
-    /// Number of steps to play, starting with the first.
+    /// Number of steps to play. Shrinking removes steps from the end.
     steps: usize,
 }
 
@@ -84,8 +85,8 @@ impl History {
 /// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
 async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
-    // Wait for the latest feature level. Before that, a new cluster has smaller limits, and editors hold back large
-    // pictures.
+    // Wait until the new cluster has raised its feature level to the latest. At a lower level the limits are smaller,
+    // and editors do not send large pictures.
     scene.cluster.lock().await.reach_latest_level().await?;
     let mut played = 0;
     while played == 0 || Instant::now() < end {

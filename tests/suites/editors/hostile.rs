@@ -1,4 +1,5 @@
-//! Tests editors that misbehave, by mistake or on purpose. They get an error, and other editors are not affected.
+//! Tests editors that misbehave, by mistake or on purpose. A misbehaving editor gets an error, and other editors are
+//! not affected.
 
 use anyhow::{Result, ensure};
 use conclave_document::Replica;
@@ -10,8 +11,8 @@ use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, UPDATE_PART_B
 use crate::scene::{Fixture, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
-/// Size of each text that is used to fill a document. It leaves 64 bytes for encoding overhead, so that a whole number
-/// of such updates fills the document to its size limit.
+/// Size of each text that the test inserts to fill a document. With 64 bytes of encoding overhead, each update takes
+/// `UPDATE_PART_BYTES`. A whole number of such updates fills the document to its size limit.
 const FILLING_BYTES: usize = UPDATE_PART_BYTES - 64;
 /// Number of bytes sent to an editor that does not read: more than the buffers between two processes hold.
 const UNREAD_BYTES: usize = 16 << 20;
@@ -45,7 +46,7 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             bob.until("a word after it", |state| state.text == "a;b;").await?;
             let is_unsynced = |state: &State| protocol == YWebsocket || state.look.unsynced > Some(0);
             ada.until("what was refused to stay unsynced", is_unsynced).await?;
-            // One oversized value, which cannot be split into smaller updates.
+            // Insert one value that exceeds the update size limit. A single value cannot be split into smaller updates.
             ada.embed(MAX_UPDATE_BYTES + 1).await?;
             wait_for_denial_reason(protocol, &mut ada).await?;
             bob.append("c;").await?;
@@ -53,8 +54,8 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             // Check that an edit made after the refused oversized value is still stored.
             ada.append("d;").await?;
             bob.until("a word after the value", |state| state.text == "a;b;c;d;").await?;
-            // The edit "d;" depends on the refused value, so the server asks the editor for its full state. Afterwards
-            // the room has all of the editor's content except the oversized value.
+            // In Yjs, the edit "d;" depends on the refused oversized value, which the server does not have. The server
+            // therefore asks the editor for its full state, and stores all of it except the oversized value.
             let is_synced = |state: &State| state.text == "a;b;c;d;" && state.look.unsynced.unwrap_or(0) == 0;
             let state = ada.until("all but the value to be synced", is_synced).await?;
             ensure!(state.look.connects == 1, "{} connections", state.look.connects);

@@ -29,8 +29,8 @@ async fn keep_typing(editor: &mut Editor, writer: String, mut stop: watch::Recei
     Ok(typed)
 }
 
-/// Makes all editors type until the future `losing` completes, and returns the typed words. `losing` injects a fault
-/// and waits for recovery.
+/// Makes all editors type until the future `losing` completes, and returns the typed words. The future `losing` injects
+/// a fault and waits until the cluster has recovered.
 async fn type_during_fault(
     editors: &mut [Editor],
     act: &str,
@@ -80,7 +80,7 @@ async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
             let losing = async {
                 reach(&progress, progress.events() + 100).await;
                 scene.cluster.lock().await.restart_gateway()?;
-                // Wait for enough updates to show that the editors have reconnected.
+                // Wait for 300 more document updates, which shows that the editors have reconnected.
                 reach(&progress, progress.events() + 300).await;
                 Ok(())
             };

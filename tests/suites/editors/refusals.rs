@@ -12,9 +12,9 @@ use futures::future::try_join_all;
 use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, play, rights_for_one_path};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Waits until an editor is refused access to its document. For y-websocket, the gateway closes the socket with `code`.
-/// A Hocuspocus socket may carry other documents too, so there the gateway denies the token or closes only this
-/// document.
+/// Waits until the gateway refuses an editor access to its document. For y-websocket, the gateway closes the socket
+/// with `code`. For Hocuspocus, one socket may carry several documents, so the gateway only denies the token or closes
+/// the one document.
 async fn refusal(protocol: Protocol, code: u16, editor: &mut Editor) -> Result<()> {
     /// Code that Hocuspocus reports when a single document is closed.
     const CLOSED: u16 = 1000;
@@ -65,8 +65,8 @@ async fn a_refused_editor_gets_an_error_code_and_reason() {
             if protocol == YWebsocket {
                 cases.push(("a document not to be made", 4404, EditorOptions { create: Some(false), ..proper }));
             }
-            // Run the cases concurrently to save time: each takes a few seconds, because the socket of a refused editor
-            // stays open that long.
+            // Run the cases concurrently to save time. Each case takes a few seconds, because the socket of a refused
+            // editor stays open that long.
             let refused = cases.into_iter().map(|(what, code, opening)| async move {
                 let mut editor = scene.kit.open(opening)?;
                 let refused = refusal(protocol, code, &mut editor).await;
@@ -98,8 +98,8 @@ async fn a_read_only_editor_cannot_change_the_document() {
             if protocol == YWebsocket {
                 reader.event("denied").await?;
             }
-            // The read-only editor stays connected and receives other editors' edits. Its own edits are not
-            // distributed.
+            // The read-only editor stays connected and receives other editors' edits. Other editors do not receive the
+            // read-only editor's edits.
             writer.append("more;").await?;
             let expected = ["kept;", "not this;", "more;"].map(str::to_owned);
             let state = reader.until("what is written", |state| holds_exactly(&state.text, &expected)).await?;
@@ -224,8 +224,8 @@ async fn append_over_grpc(scene: &Fixture, document: &str, text: &str) -> Result
 /// Disconnects an editor and discards the resulting `closed` events.
 async fn go_offline(editor: &mut Editor) -> Result<()> {
     editor.disconnect().await?;
-    // Make one round trip to the editor. Its response follows all `closed` events, so afterwards those events are all
-    // buffered.
+    // Query the editor process once and wait for its response. The process prints the response after all its `closed`
+    // events, so the test has then received all of those events.
     editor.look().await?;
     while editor.told("closed") {
         editor.event("closed").await?;

@@ -1,7 +1,8 @@
 //! Tests that every supported release of the Yjs providers stays connected, reconnects, and does not flood the gateway
 //! with reconnects.
 //!
-//! The idle test waits for half a minute. All releases run concurrently, so that they share this wait.
+//! One test leaves editors idle for half a minute. That test runs all releases concurrently, so that it waits only
+//! once.
 
 use std::time::Duration;
 
@@ -19,16 +20,17 @@ use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 /// Time for which an idle editor must stay connected. A provider reconnects if it has received no message for 30 s, and
 /// it checks this every 3 s.
 const QUIET: Duration = Duration::from_secs(36);
-/// Time that a slow `token` callback of the provider takes, in milliseconds. An earlier gateway version waited only 10
-/// s for the token, so this delay is longer.
+/// Delay of the Yjs provider's `token` callback, in milliseconds. The delay exceeds 10 s, because an earlier gateway
+/// version gave up waiting for the token after 10 s.
 const SLOW_TOKEN: &str = "12000";
-/// Remaining lifetime of a token that expires while its document is open.
+/// Remaining lifetime of a token that is meant to expire while an editor has a document open.
 const SHORT: Duration = Duration::from_secs(15);
 /// Sizes of pictures as data URLs, in bytes: one within the awareness limit, and one over it.
 const PORTRAIT_BYTES: usize = 6 << 10;
 const POSTER_BYTES: usize = 100 << 10;
 
-/// All releases edit one document, see each other's awareness state, lose their connections and reconnect.
+/// Opens one document with every tested release of the Yjs providers. The editors write, see each other's awareness
+/// state, lose their connections and reconnect.
 async fn edit_together(scene: &Fixture) -> Result<()> {
     let document = "notes/together";
     let opened = scene.releases().into_iter().map(|release: Release| async move {
@@ -44,7 +46,7 @@ async fn edit_together(scene: &Fixture) -> Result<()> {
     }
     wait_until_releases_hold_words(&mut editors, &words).await?;
 
-    // pycrdt itself has no awareness.
+    // Skip pycrdt, which does not implement awareness.
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
         let portrait = "x".repeat(PORTRAIT_BYTES);
         editor.show(json!({"user": {"name": release.package, "portrait": portrait}})).await?;
@@ -95,12 +97,13 @@ fn sees_user_with_portrait(state: &State, name: &str, portrait: usize) -> bool {
     })
 }
 
-/// Each release stays connected to an idle document, and its edit after the idle time is stored.
+/// With every release of the Yjs providers, an idle editor must stay connected. An edit that the editor makes after the
+/// idle time must be stored.
 async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
     let staying = scene.releases().into_iter().enumerate().map(|(number, release)| async move {
         let document = format!("notes/quiet-{number}");
-        // Only Hocuspocus has a token callback. The pycrdt program takes no options, and y-websocket puts its token in
-        // the URL.
+        // Simulate a slow token callback for Hocuspocus, the only client library that has such a callback. y-websocket
+        // puts its token in the URL, and the pycrdt program takes no options.
         let options: &[&str] = if release.protocol == Hocuspocus { &["--token-takes", SLOW_TOKEN] } else { &[] };
         let mut editor = scene.kit.open_release(release, scene.opening(release.protocol, &document), options)?;
         editor.event("synced").await?;
@@ -152,7 +155,8 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
     .await;
 }
 
-/// y-websocket before 3.1 reconnects at once after every close.
+/// Guards against a reconnect loop: y-websocket before 3.1 reconnects immediately whenever the server closes its
+/// socket.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_refused_editor_does_not_reconnect_in_a_storm() {
     play("a_refused_editor_does_not_reconnect_in_a_storm", async |scene| {
@@ -182,7 +186,7 @@ async fn an_oversized_picture_is_removed_from_the_awareness_state() {
             let mut bob = scene.editor(protocol, &document).await?;
             ada.show(json!({"user": {"name": "ada", "portrait": "x".repeat(POSTER_BYTES)}})).await?;
             bob.until("ada without her picture", |state| sees_user_with_portrait(state, "ada", 0)).await?;
-            // Check that the oversized picture is also removed from the awareness state that Ada herself sees.
+            // The oversized picture must also disappear from Ada's own copy of her awareness state.
             ada.until("that it is too large", |state| sees_user_with_portrait(state, "ada", 0)).await?;
             ensure!(protocol == Hocuspocus || ada.told("denied"), "y-websocket was not told the reason");
         }

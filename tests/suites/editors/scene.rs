@@ -67,13 +67,14 @@ impl Fixture {
         EditorOptions { protocol, gateway: &self.gateway, room: ROOM, document, token: &self.token, create: None }
     }
 
-    /// Returns the npm providers, plus pycrdt if it is installed. Without pycrdt, the test counts as skipped.
+    /// Returns the protocols of the Yjs providers from npm, plus pycrdt if it is installed. If pycrdt is missing,
+    /// reports the pycrdt part of the test as skipped.
     pub fn protocols(&self) -> Vec<Protocol> {
         let python = self.kit.python().inspect_err(|lack| report_skipped("pycrdt among the editors", lack));
         Protocol::ALL.into_iter().chain(python.is_ok().then_some(Protocol::Pycrdt)).collect()
     }
 
-    /// Every release that is tested, and pycrdt where it is installed.
+    /// Returns every tested release of the Yjs providers, plus pycrdt if it is installed.
     pub fn releases(&self) -> Vec<Release> {
         let python = self.protocols().into_iter().filter(|protocol| *protocol == Protocol::Pycrdt);
         Release::ALL.into_iter().chain(python.map(Protocol::newest)).collect()

@@ -14,9 +14,9 @@ const LAYOUT: Layout =
     Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::PerHost };
 
 const TWO_HOURS: i64 = 7_200;
-/// Lease duration, long enough to distinguish an early expiry from a punctual one.
+/// Lease duration. The lease is long enough for the test to tell whether it expired early or on time.
 const LEASE: Duration = Duration::from_secs(5);
-/// Maximum allowed error of a lease's expiry time.
+/// Maximum time by which a lease may expire early or late.
 const OFF: Duration = Duration::from_secs(2);
 /// Delay from the start of the lease to the clock jump.
 const JUMP_AFTER: Duration = Duration::from_millis(500);
@@ -33,8 +33,8 @@ fn a_wall_clock_jump_does_not_change_lease_expiry() {
             let off = lease_error_across_clock_jump(scene, &client, host, seconds).await?;
             scene.evidence.fact(format!("a lease over a jump to {seconds} s"), format!("{off:?} off"));
             scene.check_writes_succeed().await?;
-            // Stop the host to make it write log lines, whose timestamps prove that its clock was shifted. The host
-            // then restarts with the clock still shifted.
+            // Stop the host, which makes it write log lines. The timestamps of those lines prove that the host's clock
+            // was shifted. The host then restarts with the clock still shifted.
             scene.site.cluster_mut().stop_host(host).await?;
             check_clock_offset(&scene.site.cluster().host_log(host), seconds)?;
             scene.evidence.saw("a host lived in another time");
@@ -83,7 +83,8 @@ async fn lease_error_across_clock_jump(scene: &mut Fixture, client: &Client, hos
     // The jump comes in the middle of the lease.
     tokio::time::sleep(JUMP_AFTER).await;
     scene.site.jump_clock(host, to)?;
-    // Receive the item again, this time with a one-hour lease, so that later calls of this function do not receive it.
+    // Receive the item again. Take a one-hour lease on it, so that later calls of this function do not get the same
+    // item.
     let second = receive(WAIT, Duration::from_secs(3_600)).await?;
     let took = began.elapsed();
     ensure!(first.body == second.body, "another item came: {second:?}");

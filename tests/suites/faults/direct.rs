@@ -1,4 +1,4 @@
-//! Reads directly from one host, as a gateway would that has not yet learned of a failover.
+//! A client that reads directly from one host. It imitates a gateway that still asks the old leader after a failover.
 
 use std::time::SystemTime;
 
@@ -11,7 +11,7 @@ use conclave_types::Timestamp;
 use prost::Message;
 use tonic::Status;
 
-/// Lifetime of the signed claims: one minute, longer than any fault.
+/// Lifetime of the signed permissions that accompany each read: one minute, longer than any fault lasts.
 const LIFETIME_MS: u64 = 60_000;
 
 pub struct Direct {

@@ -1,4 +1,4 @@
-//! Disks that are full, and disks that answer with errors.
+//! Tests hosts whose disk is full or returns I/O errors.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const LAYOUT: Layout = Layout {
 
 /// Timeout for a host to detect its failed disk and exit.
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
-/// Timeout for a host to notice its full disk. Its store first uses up the space that it had preallocated.
+/// Timeout for a host to notice its full disk. The host notices only after its store has used up its preallocated
+/// space.
 const USED_UP_WITHIN: Duration = Duration::from_secs(40);
 /// Size of each filler message.
 const STUFFING: usize = 200 << 10;
@@ -68,8 +69,9 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
         scene.site.fill_disk(leader)?;
         write_until_host_exits(scene, leader, &client).await?;
         scene.check_writes_succeed().await?;
-        // Wait for a second exit: the host restarts on the full disk, and must not mistake that for a damaged store.
-        // The exit may take a while, because the host may free some space by deleting files at startup.
+        // The host restarts while its disk is still full, and must not conclude that its store is damaged. Wait until
+        // the host exits a second time. The second exit may take a while, because the host may free some space by
+        // deleting files at startup.
         write_until_host_exits(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk(leader) }).await?;
         scene.site.wait_until_replicated(RECOVER_WITHIN).await?;

@@ -1,8 +1,11 @@
-//! Tests one fault at a time: proves that the fault took effect, and checks the cluster's guarantees during and after
-//! it.
+//! Tests one fault at a time. Each test proves that its fault took effect, and checks the cluster's guarantees during
+//! and after the fault.
 //!
-//! Every test runs the same load and ends with the same checks: no acknowledged write is lost, no unwritten value
-//! appears, no read was stale, and all replicas have recovered by themselves.
+//! Every test runs the same load and ends with the same checks:
+//! - No acknowledged write is lost.
+//! - No value appears that no client wrote.
+//! - No read was stale.
+//! - All replicas have recovered by themselves.
 
 mod clocks;
 mod direct;

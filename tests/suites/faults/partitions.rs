@@ -15,7 +15,7 @@ const LAYOUT: Layout =
 const CUT: Duration = Duration::from_secs(5);
 /// Interval between two reads from a deposed leader.
 const ASK_EVERY: Duration = Duration::from_millis(100);
-/// Timeout of a read from a deposed leader. A read that times out is ignored.
+/// Timeout of a read from the old, deposed leader. The test ignores a read that times out.
 const ANSWER_WITHIN: Duration = Duration::from_secs(2);
 const DROPPED: &str = "packets dropped";
 

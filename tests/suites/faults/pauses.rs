@@ -31,7 +31,7 @@ fn a_leader_that_was_paused_serves_no_stale_reads() {
         let known = scene.ledger.highest_revision(&room)?;
         let questions = (0..READS).map(|_| tokio::time::timeout(ANSWER_WITHIN, direct.revision(&room)));
         let wake = async {
-            // Let the reads be sent before the host resumes.
+            // Yield, so that the reads are sent while the host is still paused.
             tokio::task::yield_now().await;
             scene.site.cluster().resume_host(leader)
         };

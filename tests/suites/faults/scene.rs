@@ -15,7 +15,7 @@ const ROOMS: usize = 4;
 const SERVE_WITHIN: Duration = Duration::from_secs(20);
 /// Timeout for restarted or reconnected hosts to catch up.
 pub const RECOVER_WITHIN: Duration = Duration::from_secs(30);
-/// Test timeout, far above the normal duration on a busy machine.
+/// Timeout of one test. A test normally takes far less, even on a busy machine.
 const TEST_WITHIN: Duration = Duration::from_secs(180);
 
 pub struct Fixture {

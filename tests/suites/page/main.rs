@@ -1,7 +1,7 @@
 //! Tests the web page in two Chromium windows against a cluster of real processes.
 //!
-//! `CONCLAVE_PICTURE=<file>` saves a screenshot of the windows in two tests: the first one here, and the Tiptap test in
-//! [`refusals`]. Run one of them by name.
+//! With `CONCLAVE_PICTURE=<file>`, two tests save a screenshot of the windows to that file: the first test in this
+//! module, and the Tiptap test in [`refusals`]. Run only one of the two tests, because both write the same file.
 
 mod refusals;
 
@@ -94,7 +94,7 @@ impl Pair {
     }
 }
 
-/// Returns the browser tools, or reports the test as skipped and returns `None`.
+/// Returns the tools that drive the browser. If they are missing, reports the test as skipped and returns `None`.
 fn kit(test: &str) -> Option<Kit> {
     Kit::find().inspect_err(|lack| report_skipped(test, lack)).ok()
 }
@@ -145,7 +145,8 @@ async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
     pair.both("who wrote", |seen| wrote(seen, "Ada") && wrote(seen, "Bela")).await.map(drop)
 }
 
-/// Checks that a deletion becomes durable, a reloaded window rejoins, and closing a window leaves the room.
+/// Checks three things in the browser: deleting text becomes durable, a reloaded window rejoins the room, and the user
+/// of a closed window leaves the room.
 async fn check_delete_reload_and_close(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let before = pair.browser.read(ada).await?.revision;
@@ -209,8 +210,8 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     let described = client.describe_document(request).await?;
     ensure!(root_text_from_json(&described.json)? == text, "a program reads {}", described.json);
     ensure!(described.revision >= kept.revision, "{} is shown as durable of {}", kept.revision, described.revision);
-    // Check that both users are still listed. The old leader held this list only in memory, so the gateway must have
-    // sent it again to the new leader.
+    // Check that the page still lists both users as present. The old leader kept the participant list only in memory,
+    // so this passes only if the gateway sent the list again to the new leader.
     pair.both("that nobody went with the leader", |seen| seen.people == ["Ada", "Bela"]).await?;
     pair.check_requests_and_console(address.trim_start_matches("http://")).await?;
     let panics = cluster.lock().await.panics();

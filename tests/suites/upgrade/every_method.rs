@@ -1,4 +1,4 @@
-//! Calls every method of version 0.1.0 in one room, as a unary call and as a session frame.
+//! Calls every API method of Conclave 0.1.0 in one room, both as a unary call and as a session frame.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +19,8 @@ macro_rules! request {
     }};
 }
 
-/// Creates the room, calls every method in it, and deletes it. Fails if a method of the first feature level was not
-/// called.
+/// Creates the room, calls every API method in it, and deletes the room. Fails if this function missed a method that
+/// exists at the first feature level.
 pub async fn call_all(client: &Client, room: &str) -> Result<()> {
     let mut caller = Caller { client, room, session: None, called: BTreeSet::new(), framed: BTreeSet::new() };
     caller.unary(request!(CreateRoomRequest { name: room })).await?;
@@ -46,7 +46,7 @@ pub async fn call_all(client: &Client, room: &str) -> Result<()> {
 struct Caller<'a> {
     client: &'a Client,
     room: &'a str,
-    /// If set, requests that have a frame form are sent through this session.
+    /// If set, every request that can be sent as a session frame goes through this session instead of a unary call.
     session: Option<Session>,
     called: BTreeSet<&'static str>,
     framed: BTreeSet<&'static str>,

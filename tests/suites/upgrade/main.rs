@@ -31,11 +31,11 @@ const ROOMS: usize = 4;
 /// Minimum number of operations of each kind per upgrade step.
 const OPERATIONS_A_STEP: u64 = 20;
 const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
-/// Time for which each mix of versions runs under load after all replicas have caught up.
+/// Time for which the cluster runs under load at each upgrade step, counted from when all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// Nesting depth of the test document. The released version stores a document of any depth, but can read it only up to
-/// 256 levels.
+/// Nesting depth of the test document. The released version of Conclave stores a document of any depth, but cannot read
+/// a document that is nested deeper than 256 levels.
 const REPLIES: u64 = 300;
 
 #[test]
@@ -66,7 +66,8 @@ fn run_on_released_version(name: &str, test: impl AsyncFnOnce(&mut Site) -> Resu
     run_on_mixed_versions(name, HOSTS, async |site, _, _| test(site).await);
 }
 
-/// Runs a test on a cluster whose first `old` hosts have the released version. The test also gets that binary and `old`.
+/// Runs a test on a cluster whose first `old` hosts run the released version of Conclave. Passes the path of the
+/// released binary and the number `old` to `test`.
 fn run_on_mixed_versions(name: &str, old: usize, test: impl AsyncFnOnce(&mut Site, &Path, usize) -> Result<()>) {
     let Some(released) = std::env::var_os(RELEASED).map(PathBuf::from) else {
         return report_skipped(name, &anyhow!("the released version is not built: cargo xtask released"));
@@ -132,8 +133,8 @@ async fn check_deep_document_opens_after_upgrade(site: &mut Site) -> Result<()> 
     Ok(())
 }
 
-/// Returns an update of Yjs client 1 that inserts an array into the array created at the previous clock. The first
-/// array goes into the root type `t`.
+/// Returns an update in which Yjs client 1 creates an array at `clock`. The array is nested inside the array created at
+/// `clock - 1`. The array at clock 0 goes into the root type `t`.
 fn reply(clock: u64) -> Vec<u8> {
     const TYPE: u8 = 7;
     let mut update = vec![1, 1, 1];
@@ -145,7 +146,8 @@ fn reply(clock: u64) -> Vec<u8> {
             encode_varint(parent, &mut update);
         }
     }
-    // The first byte gives the new type (array), and the second an empty delete set.
+    // Append two zero bytes: the first says that the new Yjs type is an array, and the second encodes an empty delete
+    // set.
     update.extend([0, 0]);
     update
 }

@@ -1,4 +1,5 @@
-//! Tests a cluster of old and new hosts. Each host leads a room, which is used through an old and a new gateway.
+//! Tests a cluster in which some hosts run the released ("old") version and the others the current ("new") version.
+//! Each host leads one room, and clients use each room through both an old and a new gateway.
 
 use std::path::Path;
 
@@ -38,8 +39,8 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
             [call_new_methods(&new_client, &room).await, send_new_frames(&new_client, &room).await?].concat();
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
-        // Send the new kinds of frames through an old gateway too, which forwards them. A new host must refuse them,
-        // but in this case its error does not list the old hosts.
+        // Also send the new kinds of frames through an old gateway, which forwards them to the leader. A leader of the
+        // new version must refuse the frames. On this path, the error does not list the hosts that run the old version.
         if leader >= old {
             send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
         }
@@ -52,7 +53,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     Ok(())
 }
 
-/// Returns a client once its gateway serves.
+/// Connects to the gateway at `address`, retrying until the gateway answers a request.
 async fn connect(address: &str, token: &str) -> Result<Client> {
     eventually("a gateway", async || {
         let client = Client::connect(address, token).await?;
@@ -73,7 +74,7 @@ async fn room_led_by(cluster: &Cluster, host: usize, prefix: &str) -> Result<Str
     anyhow::bail!("host {host} leads no shard")
 }
 
-/// The name of a new method, and its error.
+/// The name of a method that the released version lacks, and the error that calling the method returned.
 type Refusal = (&'static str, Option<ClientError>);
 
 fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {

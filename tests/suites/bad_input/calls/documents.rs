@@ -28,7 +28,7 @@ pub const SEND_AWARENESS: &str = "DocumentService/SendAwareness";
 
 const MISSING: &str = "rooms/here/documents/nothing";
 
-/// Document paths that are not in canonical form.
+/// Document paths that the server must refuse because they are not in canonical form.
 const INVALID_PATHS: [(&str, &str); 9] = [
     ("an empty path", ""),
     ("a path that begins with a slash", "/a"),
@@ -65,7 +65,8 @@ pub fn awareness(name: &str, payload: Bytes) -> SendAwarenessRequest {
     SendAwarenessRequest { name: name.into(), payload }
 }
 
-/// Returns calls with updates and state vectors that would harm the code that decodes them.
+/// Returns calls with malicious Yjs updates and state vectors, which the server must refuse before they can harm its
+/// decoder.
 pub fn attacks() -> Vec<Call> {
     let pushed =
         |(name, update): (&'static str, Bytes)| call(name, PUSH, push(DOCUMENT, update), invalid_yjs_update("update"));

@@ -36,7 +36,7 @@ pub fn watch(parent: &str) -> WatchParticipantsRequest {
     WatchParticipantsRequest { parent: parent.into() }
 }
 
-/// Returns attach requests that are refused when `admin` sends them.
+/// Returns `AttachParticipant` requests that the server must refuse when the participant `admin` sends them.
 pub fn invalid_attach_requests() -> Vec<(&'static str, AttachParticipantRequest, Expected)> {
     let named = |name, participant: &str| (name, attach(participant), invalid("participant"));
     let lease = |name, seconds, nanos| {

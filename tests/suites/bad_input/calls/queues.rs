@@ -27,7 +27,8 @@ const BAD_NAME: &str = "rooms/here/queues/\n";
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 const DAY: i64 = 24 * 60 * 60;
 
-/// An invalid request that gets the same error as a unary call and as a session frame.
+/// An invalid request, with its description and expected error. The error must be the same whether the request is sent
+/// as a unary call or as a session frame.
 pub type Mistake = (&'static str, Body, Expected);
 
 /// Converts a frame body to the matching unary method and its encoded request.
@@ -146,8 +147,8 @@ fn missing() -> Vec<Mistake> {
     rows.chain(crooked.into_iter().map(|(name, body)| (name, body, bad_name("queue")))).collect()
 }
 
-/// Returns requests with delivery ids that the queue never issued. No id is valid, because the queue's only item was
-/// never received.
+/// Returns requests with delivery ids that the queue never issued. The queue has issued no ids at all, because no
+/// client ever receives its only item.
 fn forged() -> Vec<Mistake> {
     let unknown = |index: usize| refused(Code::InvalidArgument, Reason::DeliveryUnknown).with("index", index);
     let ids: [&[(u64, u32)]; 5] = [&[(99, 1)], &[(1, 1)], &[(0, 1)], &[(1, 0)], &[(u64::MAX, u32::MAX)]];

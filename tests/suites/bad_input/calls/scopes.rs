@@ -1,5 +1,5 @@
-//! Calls each method without its scope: with no permissions, with all permissions except the needed one, and with
-//! grants for other paths.
+//! Calls each method with tokens that lack the needed permission (scope). A token has no permissions, or all
+//! permissions except the needed one, or permissions only for other paths.
 
 use bytes::Bytes;
 use conclave_auth::{
@@ -73,7 +73,7 @@ pub fn matrix(place: &Fixture) -> Vec<Call> {
 
 type Make = Box<dyn Fn() -> Call>;
 
-/// Returns a call of each method, with the scope that it needs.
+/// Returns one call per method, each paired with the name of the permission (scope) that the method needs.
 fn gated() -> Vec<(&'static str, Make)> {
     fn row<M: prost::Message + Clone + 'static>(
         scope: &'static str,
@@ -102,7 +102,8 @@ fn gated() -> Vec<(&'static str, Make)> {
     ]
 }
 
-/// Returns calls of each queue method without its scope, and with permissions for a different queue only.
+/// Returns calls of each queue method that must be refused. Each token either lacks the method's permission (scope), or
+/// has permissions only for a different queue.
 pub fn queues(place: &Fixture) -> Vec<Call> {
     let bearer =
         |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
@@ -123,7 +124,7 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
     all
 }
 
-/// Returns edits without the required write access to the document path.
+/// Returns calls that push to, rename or delete a document with a token that has no write access to the document.
 pub fn edits(place: &Fixture) -> Vec<Call> {
     let bearer =
         |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));
@@ -160,7 +161,7 @@ pub fn paths(place: &Fixture) -> Vec<Call> {
         call("a renaming to a path that is read-only", RENAME, rename(&at("drafts/a"), &at("notes/a")), no_edit()),
         call("a renaming to a path of no grant", RENAME, rename(&at("drafts/a"), &at("letters/a")), no_edit()),
         call("a deletion of a path that is read-only", DELETE_DOCUMENT, delete(&at("notes/a")), no_edit()),
-        // The token may open this path, but is read-only there. Opening must therefore not create the missing document.
+        // The token has only read access to this path. `OpenDocument` must therefore not create the missing document.
         call("opening makes nothing that is read-only", OPEN, missing, no_document()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))

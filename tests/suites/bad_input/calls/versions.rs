@@ -22,7 +22,7 @@ const DIFF: &str = "DocumentService/DiffDocument";
 const RESTORE: &str = "DocumentService/RestoreDocument";
 
 const MISSING: &str = "rooms/here/documents/nothing";
-/// A version number far above the room's revision.
+/// A document version that does not exist: the number is far above the room's revision.
 const NEVER: u64 = 1 << 40;
 
 fn save(name: &str, label: &str) -> CreateDocumentVersionRequest {
@@ -101,8 +101,8 @@ pub fn missing() -> Vec<Call> {
     ]
 }
 
-/// Returns version calls without permission. Read access to a document allows reading its versions, but not changing
-/// them.
+/// Returns calls for document versions with tokens that lack the needed permission. Read access to a document allows
+/// reading its versions, but not changing them.
 pub fn rights(place: &Fixture) -> Vec<Call> {
     let bearer =
         |rights| format!("Bearer {}", place.token("guest", AccessibleRooms::All, rights).expect("a token is made"));

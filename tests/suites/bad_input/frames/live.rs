@@ -216,8 +216,8 @@ pub fn unnumbered(place: &Fixture) -> Vec<Case> {
     ]
 }
 
-/// Returns frames that are sent with every permission except the one that they need. The token may still read the room,
-/// so that the test can check that the session continues afterwards.
+/// Returns cases whose token has every permission except the one that the frame needs. The token may still read the
+/// room, so that the test can check that the session continues after the error.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, rights: Rights| {
         move |name, frame: Bytes| {

@@ -52,7 +52,7 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     all
 }
 
-/// Returns frames sent with every permission except the needed one.
+/// Returns cases whose token has every permission except the one that the frame needs.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, name, frame| {
         let rights: Rights = without(scope);

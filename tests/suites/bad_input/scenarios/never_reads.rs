@@ -1,5 +1,5 @@
-//! Tests a subscriber that stops reading. It must not slow down other clients. When it resumes reading, it gets all
-//! durable events without a gap, and the number of ephemeral messages that it missed.
+//! Tests a subscriber that stops reading. The stalled subscriber must not slow down other clients. When it resumes
+//! reading, it must get all durable events without a gap. It must also be told how many ephemeral messages it missed.
 
 use std::time::{Duration, Instant};
 
@@ -30,24 +30,24 @@ use crate::place::{Fixture, make_room};
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";
 
-/// Number of ephemeral messages to send. It is far more than all buffers and flow-control windows between sender and
-/// subscriber can hold, so some must be dropped.
+/// Number of ephemeral messages to send. The buffers and flow-control windows between sender and subscriber hold far
+/// fewer messages, so the server must drop some.
 const EPHEMERAL: u64 = 2_000;
 const EPHEMERAL_BYTES: usize = 32 << 10;
 const POSTS: u64 = 4_000;
 const POST_BYTES: usize = 2 << 10;
 const PUSHES: u64 = 2_000;
 const WORD: &str = "what is typed while nobody looks; ";
-/// Maximum number of frames that the writing client has in flight. So few frames stay below the session's limit on
-/// unacknowledged bytes, so that limit never blocks the client.
+/// Maximum number of frames that the writing client has in flight. This many frames together stay below the session's
+/// limit on unacknowledged bytes, so the limit never blocks the client.
 const WINDOW: usize = 256;
-/// Number of sequential posts whose round-trip time is measured.
+/// Number of messages that are posted one after another to measure the round-trip time.
 const PROBES: u64 = 200;
-/// Allowed memory growth while 64 MB of messages are sent. It applies to the gateway, and separately to all hosts
-/// together.
+/// Allowed memory growth while 64 MB of messages are sent. The limit applies once to the gateway, and once to the sum
+/// over all hosts.
 const KEPT_BYTES: u64 = 32 << 20;
-/// Allowed round-trip time while the subscriber does not read: the earlier time multiplied by the first value, plus the
-/// second value as a margin for a busy machine.
+/// Factor and margin that limit the round-trip time while the subscriber does not read. The limit is `baseline * factor
+/// + margin`, where the baseline is the round-trip time measured earlier. The margin allows for a busy machine.
 const SLOWER: (u32, Duration) = (4, Duration::from_millis(20));
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
@@ -109,7 +109,7 @@ impl Author {
         numbered(self.posts, bytes)
     }
 
-    /// Returns the median round-trip time of a post.
+    /// Posts `PROBES` messages one after another, and returns their median round-trip time.
     async fn probe(&mut self) -> Result<Duration> {
         let mut took = Vec::new();
         for _ in 0..PROBES {
@@ -170,8 +170,8 @@ fn to(what: &str) -> Subscribe {
     Subscribe { resource: format!("{ROOM}/{what}"), ..Default::default() }
 }
 
-/// Subscribes through a session and waits until all subscriptions are confirmed. Returns the session and the events so
-/// far.
+/// Opens a session, subscribes to messages, the document and ephemeral messages, and waits until the server confirms
+/// all three. Returns the session and the events received so far.
 async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Received)> {
     let (mut session, _) = client.attach(hello(ROOM, &[])).await?;
     let what = [(1, "messages"), (2, "documents/board"), (3, "ephemeral")];
@@ -183,7 +183,8 @@ async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Received)>
     Ok((session, heard))
 }
 
-/// The same subscriptions as server streams, plus a stream that watches the whole room.
+/// gRPC server streams for the room's messages, document and ephemeral messages, plus a stream that watches the whole
+/// room.
 struct Streams {
     log: Streaming<Bytes>,
     document: Streaming<Bytes>,
@@ -194,8 +195,8 @@ struct Streams {
 impl Streams {
     async fn open(client: &RawClient) -> Result<Streams> {
         let mut ephemeral = client.stream(RECEIVE_EPHEMERAL, encoded(listen(ROOM, ""))).await?;
-        // Wait until the stream of ephemeral messages is subscribed, because those messages are not stored. The other
-        // streams need no wait, because they can read stored events later.
+        // Wait until the subscription to ephemeral messages is active: an ephemeral message that is sent earlier is
+        // lost. The other three streams carry stored events, which they can still read if they subscribe late.
         ephemeral.message().await?.context("no Live")?;
         Ok(Streams {
             log: client.stream(FOLLOW, encoded(follow(ROOM, 0))).await?,
@@ -253,8 +254,8 @@ kind!(document_kind, OpenDocumentResponse, open_document_response);
 kind!(ephemeral_kind, ReceiveEphemeralResponse, receive_ephemeral_response);
 kind!(room_kind, WatchRoomResponse, watch_room_response);
 
-/// Everything that was sent. A subscriber must receive all of it, except for ephemeral messages that are reported as
-/// dropped.
+/// Everything that the writing client sent. A subscriber must receive all of it, except for ephemeral messages that the
+/// server reports as dropped.
 struct Wanted {
     posts: u64,
     text: String,
@@ -300,7 +301,8 @@ impl Received {
         Ok(())
     }
 
-    /// Records the events of a frame. Returns the body of any other kind of frame.
+    /// If the frame carries subscription events, records them and returns `None`. For any other frame, returns the
+    /// frame's body.
     fn record_frame_events(&mut self, frame: Option<ServerFrame>) -> Result<Option<Reply>> {
         let frame = frame.context("the stream ended")?;
         let kind = match frame.body.context("a frame of nothing")? {

@@ -26,7 +26,8 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     ]
 }
 
-/// One item is nacked at every delivery, and another is rejected at once. Both are at the front of the queue.
+/// Checks that two bad items at the front of a queue are dead-lettered and do not block the other items. The consumer
+/// nacks every delivery of the first bad item, and rejects the second at its first delivery.
 async fn poison_among_good_items(place: &Fixture) -> Result<()> {
     const GOOD: usize = 40;
     let queue = "rooms/here/queues/poisoned";

@@ -43,7 +43,7 @@ async fn participant_name_in_use_is_refused(place: &Fixture) -> Result<()> {
     held(name).check(&other.reply(1).await?.err().context("one name for two sessions")?)?;
     let unary = place.client.attach_participant(attach(name)).await.err().context("one name for two")?;
     held(name).check(&unary)?;
-    // A session also cannot detach another session's participant.
+    // A session must not be able to detach another session's participant.
     let path = format!("{ROOM}/participants/{name}");
     other.ask(2, Body::DetachParticipant(detach(&path, "")));
     nobody(name).check(&other.reply(2).await?.err().context("taken out")?)?;
@@ -51,7 +51,7 @@ async fn participant_name_in_use_is_refused(place: &Fixture) -> Result<()> {
     check_participant_is_reachable(place, name).await?;
     holder.ask(2, Body::DetachParticipant(detach(&path, "")));
     served(&mut holder, 2).await?;
-    // The first session has detached its participant, so the other session can now use the name.
+    // The session `holder` has detached its participant, so the session `other` can now use the participant's name.
     other.ask(3, Body::AttachParticipant(attach(name)));
     served(&mut other, 3).await
 }
@@ -87,7 +87,7 @@ async fn participant_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
     let list = ListParticipantsRequest { parent: room.into(), page_size: 1_000, ..Default::default() };
     let listed = place.client.list_participants(list).await?;
     ensure!(listed.participants.len() == MAX_PARTICIPANTS, "{} are there", listed.participants.len());
-    // A participant that is already attached can still be updated.
+    // Although the room is full, a participant that is already in the room can still change its role.
     let renewed = AttachParticipantRequest { uid: listed.participants[0].uid.clone(), role: "first".into(), ..one(0) };
     place.client.attach_participant(renewed).await?;
     Ok(())

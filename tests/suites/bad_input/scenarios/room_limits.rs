@@ -12,7 +12,7 @@ use crate::expected::refused;
 use crate::place::{Fixture, make_room};
 use crate::updates;
 
-/// Allowance for the encoding overhead around an update's content.
+/// Bytes reserved in each Yjs update for the encoding around its content.
 const ENVELOPE_BYTES: usize = 64;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
@@ -41,7 +41,8 @@ async fn too_many_documents(place: &Fixture) -> Result<()> {
     limit.check(&pushed.err().context("pushed into one too many")?)?;
     let open = OpenDocumentRequest { name: one_more.clone(), ..Default::default() };
     limit.check(&place.client.open_document(open).await.err().context("opened one too many")?)?;
-    // Existing documents can still be edited, and deleting one makes room for a new one.
+    // The room is at its document limit. Existing documents can still be edited, and after one is deleted a new one can
+    // be created.
     session.push_update(push(&name(0), updates::letter(2))).await?;
     session.delete_document(delete(&name(1))).await?;
     session.push_update(push(&one_more, updates::letter(1))).await?;
@@ -62,10 +63,10 @@ async fn document_too_large(place: &Fixture) -> Result<()> {
     let limit = limit.telling("actual");
     let over = session.push_update(push(document, updates::binary(fit + 1, content))).await;
     limit.check(&over.err().context("no end of it")?)?;
-    // A small update that still fits is accepted.
+    // The document is almost at its size limit. The server must still accept a small update that fits.
     session.push_update(push(document, updates::letter(fit + 2))).await?;
     session.close().await;
-    // The document's JSON exceeds the response size limit, and the error says so.
+    // `DescribeDocument` must fail with `TooLarge`, because the document's JSON exceeds the response size limit.
     let describe = DescribeDocumentRequest { name: document.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.err().context("described")?;
     ensure!(described.reason == Some(Reason::TooLarge), "{described:?}");

@@ -13,7 +13,7 @@ use super::{Scenario, hello};
 use crate::expected::{Expected, bad_name, invalid, refused};
 use crate::place::{Fixture, ROOM};
 
-/// A resource with few events.
+/// A resource to subscribe to, chosen because it produces few events.
 const PARTICIPANTS: &str = "rooms/here/participants";
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
@@ -37,7 +37,7 @@ async fn subscription_id_in_use_is_refused(place: &Fixture) -> Result<()> {
     session.subscribe(2, 7, to("rooms/here/messages"));
     served(&mut session, 1).await?;
     refused_with(&mut session, 2, &invalid("subscription")).await?;
-    // A failed subscription does not use up its id.
+    // The `Subscribe` below fails. Its subscription id must remain free for a later `Subscribe`.
     session.subscribe(3, 8, to("rooms/here/weather"));
     refused_with(&mut session, 3, &bad_name("resource")).await?;
     session.subscribe(4, 8, to(PARTICIPANTS));
@@ -58,7 +58,7 @@ async fn subscription_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
     }
     let limit = refused(Code::ResourceExhausted, Reason::SubscriptionLimit).with("limit", MAX_SUBSCRIPTIONS);
     refused_with(&mut session, last + 1, &limit).await?;
-    // Unsubscribing frees one slot for a new subscription.
+    // The session is at its subscription limit. After one `Unsubscribe`, a new subscription must succeed.
     unnumbered(&mut session, 500, Body::Unsubscribe(Unsubscribe {}));
     session.subscribe(last + 2, last + 2, to(PARTICIPANTS));
     served(&mut session, last + 2).await?;
@@ -66,8 +66,8 @@ async fn subscription_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
     refused_with(&mut session, last + 3, &limit).await
 }
 
-/// Subscription frames without a sequence number do not end the stream. If such a frame fails, the error is sent under
-/// its subscription id. A frame for an unknown subscription is ignored.
+/// Subscription frames without a sequence number do not end the stream. If such a frame fails, the server labels the
+/// error with the frame's subscription id. The server ignores a frame for an unknown subscription.
 async fn frames_without_sequence_keep_the_stream_open(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));

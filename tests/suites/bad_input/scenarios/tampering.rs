@@ -1,5 +1,5 @@
-//! Tests corrupted updates, updates with missing dependencies, and tiny updates that encode huge runs. The documents
-//! must stay readable.
+//! Tests corrupted updates, updates with missing dependencies, and tiny updates that encode a huge number of elements.
+//! The documents must stay readable.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ use crate::expected::{invalid_yjs_update, need_sync_error};
 use crate::place::{Fixture, ROOM};
 use crate::updates;
 
-/// Number of updates with missing dependencies to send. The cost of such updates in yrs was measured with the same
-/// number.
+/// Number of updates with missing dependencies to send. An earlier measurement of how yrs copes with such updates used
+/// the same number.
 const ORPHANS: u64 = 8_000;
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
 /// Number of rounds of random edits per seed. Each round uses a new Yjs client id.
@@ -39,8 +39,8 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     all
 }
 
-/// Updates with missing dependencies are refused instead of buffered. No backlog builds up, so the cost per update
-/// stays constant.
+/// The server refuses updates with missing dependencies instead of buffering them. With no growing buffer to process,
+/// each further update costs the same as the first.
 async fn missing_parents(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
@@ -57,8 +57,8 @@ async fn missing_parents(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-/// An update with a huge range of garbage-collected elements is valid, because Yjs writes such ranges too. The cost of
-/// processing it must depend only on its encoded size, not on the number of elements.
+/// The server must accept an update with a huge range of garbage-collected elements, because Yjs itself writes such
+/// ranges. The cost of processing the update must depend on its size in bytes, not on the number of elements.
 async fn huge_garbage_collected_range_is_accepted(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/run";
     place.client.push_update(push(document, updates::longest_garbage_collected_range())).await?;
@@ -68,8 +68,9 @@ async fn huge_garbage_collected_range_is_accepted(place: &Fixture) -> Result<()>
     Ok(())
 }
 
-/// Pushes an element whose parent is a text character instead of a container. The server accepts the update, because
-/// validation sees only the update and not the parent. Loading the document garbage-collects the element, as Yjs does.
+/// Pushes an element whose parent is a text character instead of a container. The server accepts the update, because it
+/// validates the update alone and does not look up the parent. When the server loads the document, it garbage-collects
+/// the element, as Yjs does.
 async fn element_with_a_character_as_parent_is_accepted(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/inside";
     let (letter, inside) = (updates::letter(1), updates::element_with_a_character_as_parent(2, 1));
@@ -84,8 +85,8 @@ async fn element_with_a_character_as_parent_is_accepted(place: &Fixture) -> Resu
     check_readable(place, document).await.map(drop)
 }
 
-/// Pushing an update that the document already contains changes nothing. An update that mixes such content with new
-/// content is refused.
+/// Pushing an update that the document already contains changes nothing. The server refuses an update that contains
+/// both already stored edits and new edits.
 async fn duplicate_update_is_ignored_and_partial_overlap_refused(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/known";
     let mut replica = Replica::new(YjsClient(5));
@@ -199,7 +200,8 @@ async fn push_all(
     futures::future::join_all(replies).await.into_iter().map(|reply| reply.map(drop)).collect()
 }
 
-/// Checks that the document can still be described and opened, and that a reader reaches the host's state vector.
+/// Checks that `DescribeDocument` and `OpenDocument` still work on the document. A reader that applies the streamed
+/// updates must end up with the same state vector as the host.
 async fn check_readable(place: &Fixture, name: &str) -> Result<(Document, Clocks)> {
     let describe = DescribeDocumentRequest { name: name.into(), ..Default::default() };
     let described = place.client.describe_document(describe).await.context("describe the document")?;
