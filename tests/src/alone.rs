@@ -1,4 +1,4 @@
-//! Runs tests on one cluster at a time, and provides a helper that kills a room's leader.
+//! Runs tests one at a time, each against its own cluster. Also provides a helper that kills a room's leader.
 //!
 //! A test that drops packets runs in its own network namespace, see [`enclosed()`].
 
@@ -19,7 +19,7 @@ const SHARDS: u16 = 4;
 /// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
 static ALONE: Mutex<()> = Mutex::const_new(());
 
-/// Runs a test against a cluster; its logs are shown when it fails.
+/// Starts a cluster and runs a test against it. Prints the end of the nodes' logs if the test fails.
 pub async fn with_cluster<F>(test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
@@ -30,7 +30,7 @@ where
     }
 }
 
-/// Runs a test against a cluster in a network namespace of its own. `name` is that of the calling function.
+/// Runs a test against a cluster in a separate network namespace. `name` must be the name of the calling test function.
 pub fn with_own_network<F>(name: &str, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
@@ -55,7 +55,8 @@ where
     Ok(())
 }
 
-/// Kills the leader of `room` once `progress` reaches `at` events, and restarts it after the workload has resumed.
+/// Waits until `progress` has counted `at` events, then kills the host that leads the shard of `room`. Restarts the
+/// host after the workload has resumed.
 pub async fn lose_leader(cluster: Arc<Mutex<Cluster>>, room: &str, progress: &Progress, at: u64) -> Result<()> {
     reach(progress, at).await;
     let leader = {

@@ -19,7 +19,8 @@ use tokio::time::timeout;
 
 use crate::node::{WITHIN, require_nodejs};
 
-/// Environment variable, set by `cargo xtask test`, that names the folder of the npm package. Default: `tests/browser`.
+/// Environment variable that names the folder in which playwright-core is installed. `cargo xtask test` sets it.
+/// Default: `tests/browser`.
 const FOLDER: &str = "CONCLAVE_BROWSER";
 const CHROMIUM: &str = "chromium";
 const PROGRAM: &str = include_str!("../browser/browser.mjs");
@@ -32,7 +33,7 @@ pub struct Kit {
 }
 
 impl Kit {
-    /// Finds Node, Chromium and the npm package on this machine. The error names the missing one.
+    /// Finds Node.js, Chromium and playwright-core on this machine. If one is missing, the error says which.
     pub fn find() -> Result<Kit> {
         require_nodejs()?;
         let path = std::env::var_os("PATH").unwrap_or_default();
@@ -76,7 +77,7 @@ pub struct PageState {
     pub title: String,
     /// Combined state of the page's two connections: `idle`, `connecting`, `live` or `refused`.
     pub state: String,
-    /// Reason why the connection was refused.
+    /// Error text that the page shows when the server has refused its connection.
     pub refusal: String,
     /// Display name of the window's user.
     pub name: String,
@@ -84,17 +85,17 @@ pub struct PageState {
     pub text: String,
     /// Names shown at the cursors of other users.
     pub cursors: Vec<String>,
-    /// Durability of the window's own edits: `none`, `waiting` or `kept`.
+    /// Save status of the edits made in this window: `none`, `waiting` (not yet durable) or `kept` (durable).
     pub durability: String,
     /// Revision of the window's last edit that is known to be durable.
     pub revision: u64,
     pub people: Vec<String>,
     pub log: Vec<String>,
-    /// Status of the last message that the window posted.
+    /// Status text that the page shows for the last room message posted from this window.
     pub posted: String,
 }
 
-/// Hosts contacted and console output, collected over all windows of a browser.
+/// Network hosts that the browser's windows contacted, and the errors and warnings in their consoles.
 #[derive(Debug, Clone, Deserialize)]
 pub struct BrowserActivity {
     pub hosts: Vec<String>,
@@ -111,7 +112,7 @@ pub struct Browser {
 }
 
 impl Browser {
-    /// Bundles the page in a folder of `tests/browser`, and serves it. Returns its address.
+    /// Bundles the web page in `tests/browser/<folder>`, serves the bundle and returns its address.
     pub async fn serve(&mut self, folder: &str) -> Result<String> {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("browser").join(folder);
         self.ask(json!({"do": "serve", "folder": folder})).await

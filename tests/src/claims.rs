@@ -1,4 +1,5 @@
-//! Assertion helpers for tests of real processes: a timeout, and a check of a message's text.
+//! Assertion helpers for tests of real processes: one applies a timeout, and one checks that a text contains given
+//! substrings.
 
 use std::time::Duration;
 

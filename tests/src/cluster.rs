@@ -1,4 +1,4 @@
-//! A cluster of real processes on loopback: hosts, a gateway, and the means to kill and restart one of them.
+//! A test cluster of real host and gateway processes on loopback. Tests can kill and restart each process.
 
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
@@ -47,13 +47,13 @@ pub struct NodeConfig {
     pub binary: Option<PathBuf>,
     /// Data folder. Only hosts use it.
     pub data: PathBuf,
-    /// Command prefix that runs the node elsewhere, such as in a network namespace. Usually empty.
+    /// Command prefix, such as `nsenter …`, that starts the node in another network namespace. Usually empty.
     pub inside: Vec<String>,
     pub environment: Vec<(String, String)>,
 }
 
 impl Cluster {
-    /// Starts hosts and a gateway on loopback, with their data in a folder of the cluster.
+    /// Starts hosts and a gateway on loopback. The hosts store their data in a temporary folder.
     pub async fn start(hosts: usize, shards: u16) -> Result<Cluster> {
         Cluster::start_with(hosts, shards, &[]).await
     }
@@ -84,7 +84,8 @@ impl Cluster {
         Cluster::start_with_node_configs(folder, hosts, gateway, shards)
     }
 
-    /// Starts hosts and a gateway with the given settings. `folder` holds their logs and lives as long as the cluster.
+    /// Starts hosts and a gateway with the given settings. The nodes write their logs to `folder`, which is deleted
+    /// when the cluster is dropped.
     pub fn start_with_node_configs(
         folder: TempDir,
         hosts: Vec<NodeConfig>,
@@ -187,7 +188,7 @@ impl Cluster {
         self.gateway.start()
     }
 
-    /// Starts one more gateway, on loopback. Dropping it kills it.
+    /// Starts an additional gateway on loopback. Dropping the returned handle kills the gateway.
     pub fn another_gateway(&self) -> Result<Gateway> {
         self.another_gateway_with_binary(&self.binary)
     }
@@ -214,7 +215,7 @@ impl Cluster {
         self.hosts[index].pid().is_some()
     }
 
-    /// Returns a host's exit status, if it has exited since its start or since the last call.
+    /// Returns a host's exit status if the host has exited. Each exit is reported only once.
     pub fn poll_host_exit_status(&mut self, index: usize) -> Result<Option<ExitStatus>> {
         self.hosts[index].ended()
     }
@@ -244,7 +245,8 @@ impl Cluster {
         eventually("a token", || async { self.run(&arguments).map(|token| token.trim().to_owned()) }).await
     }
 
-    /// Returns the output of `conclave status`: one record per host, with its store and the replicas it has stopped.
+    /// Returns the output of `conclave status`: one record per host, which describes the host's store and lists its
+    /// stopped replicas.
     pub fn status(&self) -> Result<Vec<serde_json::Value>> {
         self.records(&[])
     }
@@ -265,7 +267,7 @@ impl Cluster {
         self.folder.path().join(self.hosts[index].name())
     }
 
-    /// Waits for a host that is expected to exit by itself, and returns its log.
+    /// Waits until a host exits by itself with an error, and returns the host's log.
     pub async fn refused(&mut self, index: usize) -> Result<String> {
         self.hosts[index].refused().await
     }
@@ -301,7 +303,8 @@ impl Cluster {
         .await
     }
 
-    /// Lines of all logs that say WARN or ERROR and are not expected.
+    /// Returns the WARN and ERROR lines from the logs of all nodes, except lines that contain one of the `expected`
+    /// strings.
     pub fn unexpected_warnings_and_errors(&self, expected: &[&str]) -> Result<Vec<String>> {
         let is_alarming = |line: &str| line.contains("ERROR") || line.contains("WARN");
         let is_expected = |line: &str| expected.iter().any(|words| line.contains(words));
@@ -313,7 +316,7 @@ impl Cluster {
         &self.host_addresses[index]
     }
 
-    /// Reads the cluster table, including its signing keys, with the cluster token.
+    /// Reads the cluster table (nodes, shard map, projects and signing keys). Authenticates with the cluster token.
     pub async fn table(&self) -> Result<Arc<ClusterTable>> {
         let client = TableClient::start(self.host_addresses.clone(), CLUSTER_TOKEN.parse()?);
         let mut watch = client.table();
@@ -323,8 +326,8 @@ impl Cluster {
         Ok(table)
     }
 
-    /// Waits until the cluster has enabled the latest feature level. For its first few seconds, a new cluster runs at
-    /// the first level, which has smaller limits.
+    /// Waits until the cluster has enabled all features, that is, reached the latest feature level. For its first few
+    /// seconds, a new cluster runs at the lowest feature level, which has smaller limits.
     pub async fn reach_latest_level(&self) -> Result<()> {
         eventually("the latest feature level", || async {
             let level = self.table().await?.feature_level;
@@ -334,7 +337,7 @@ impl Cluster {
         .await
     }
 
-    /// Returns the processes that have exited by themselves.
+    /// Returns the name and exit status of each node that has exited by itself.
     pub fn ended(&mut self) -> Result<Vec<String>> {
         let mut ended = Vec::new();
         for process in self.hosts.iter_mut().chain([&mut self.gateway]) {
@@ -382,7 +385,8 @@ const PORTS: std::ops::Range<u32> = 10_000..32_000;
 pub fn free_address() -> Result<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in PORTS {
-        // Each test process starts at its own offset. Within a process, no port is returned twice.
+        // Start at an offset derived from the process id, so that parallel test processes try different ports. The
+        // counter keeps one process from trying the same port twice.
         let step = std::process::id().wrapping_mul(211).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
         let address = format!("127.0.0.1:{}", PORTS.start + step % (PORTS.end - PORTS.start));
         if TcpListener::bind(&address).is_ok() {
@@ -392,13 +396,14 @@ pub fn free_address() -> Result<String> {
     bail!("no port of {PORTS:?} is free")
 }
 
-/// Returns the production binary: `CONCLAVE_BIN` if set, otherwise the one next to the test executable.
+/// Returns the path of the production binary. Uses `CONCLAVE_BIN` if set, or else `conclave` from the test's build
+/// folder.
 pub fn binary() -> Result<PathBuf> {
     built("CONCLAVE_BIN", "conclave")
 }
 
-/// Returns the binary with crash points and planted bugs: `CONCLAVE_FAULTS_BIN` if set, otherwise the one next to the
-/// test executable.
+/// Returns the path of the fault-injection binary, which has crash points and deliberate bugs. Uses
+/// `CONCLAVE_FAULTS_BIN` if set, or else `conclave-faults` from the test's build folder.
 pub fn faults_binary() -> Result<PathBuf> {
     built("CONCLAVE_FAULTS_BIN", "conclave-faults")
 }

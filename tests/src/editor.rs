@@ -1,8 +1,8 @@
 //! Clients that edit a document concurrently, each with its own Yjs replica.
 //!
-//! An author pushes edits through a session and applies the updates from its subscription. A reader only applies
-//! updates. Both use only the public protocol: updates, document states split into parts, and the `Live` frame that
-//! marks the end of catching up.
+//! An author pushes its edits through a session and applies the updates of other authors. A reader only applies
+//! updates. Authors and readers use only the public API. They receive updates, full document states in several parts,
+//! and a `Live` frame once they have caught up.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,8 +24,8 @@ use crate::trace::{AuthoredEdit, ConcurrentTrace, Patch};
 /// Time for which a stream tries to reconnect. Longer than any fault that a test injects.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
 
-/// Time after which an author that receives nothing fails the test. Such a silence is taken to mean that an update or
-/// reply was lost.
+/// Maximum time that an author waits without making progress. After this time the test assumes that an update or a
+/// reply was lost, and fails.
 const STILL_FOR: Duration = Duration::from_secs(30);
 
 /// Applies the patches to a replica in one transaction and returns the update.
@@ -41,13 +41,14 @@ pub fn edit(replica: &mut Replica, patches: &[Patch]) -> Result<Bytes> {
     replica.edit(ROOT, &edits).context("an edit does not fit the replica's text")
 }
 
-/// Replays a trace of one or two authors locally and returns the final document. Each author edits a separate copy.
-/// Before each edit, that copy receives the other author's edits that were visible when the edit was recorded.
+/// Replays a recorded editing session of one or two authors without a cluster, and returns the final document. Each
+/// author edits a separate copy of the document. Before each edit, the author's copy receives the other author's edits
+/// that the author had seen in the recording.
 pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
     let authors = 0..trace.authors.len();
     let mut copies: Vec<Replica> = authors.clone().map(|author| Replica::new(YjsClient(author as u64 + 1))).collect();
     let mut updates: Vec<Vec<Bytes>> = vec![Vec::new(); copies.len()];
-    // Number of updates of each author that each replica has applied.
+    // `held[a][b]` is the number of author `b`'s updates that author `a`'s copy has applied.
     let mut held = vec![vec![0; copies.len()]; copies.len()];
     while updates.iter().zip(&trace.authors).any(|(typed, edits)| typed.len() < edits.len()) {
         for author in authors.clone() {
@@ -72,9 +73,9 @@ pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
     Ok(whole.diff(&Clocks::new())?)
 }
 
-/// Pushes an author's recorded edits through a session, pipelined as far as the session allows. Before each edit,
-/// applies exactly those updates of other authors that were visible when the edit was recorded. Updates that arrive
-/// earlier than needed are buffered.
+/// Pushes an author's recorded edits through a session, with as many edits in flight as the session allows. Before each
+/// edit, applies exactly the updates of other authors that this author had seen in the recording. Buffers updates that
+/// arrive before an edit needs them.
 pub async fn push_edits_of_author(
     session: &Session,
     document: &str,
@@ -149,7 +150,8 @@ impl Source {
     }
 }
 
-/// State vector of the complete text; `None` until it is known.
+/// Receives the state vector of the finished document, at which a reader stops. Holds `None` until that state vector is
+/// known.
 pub type End = watch::Receiver<Option<Clocks>>;
 
 /// Applies a document's updates until the replica reaches the state vector `end`, and returns the text.

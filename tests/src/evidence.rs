@@ -1,5 +1,5 @@
-//! Counts the events of a run, so that a run that exercised no faults does not pass. Also checks the distribution of
-//! failover times over the whole run.
+//! Counts how often each fault or other event occurred in a test run, and fails the run if a required event was too
+//! rare. Also checks the median and p99 of the run's failover times.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-/// Environment variable that names the file for a long run's report.
+/// Environment variable that names the file to which a long-running suite writes its report.
 const REPORT: &str = "CONCLAVE_REPORT";
 /// Upper bound for the median failover time after the loss of a host.
 const MEDIAN_FAILOVER: Duration = Duration::from_secs(2);
 const ENOUGH_FOR_A_MEDIAN: usize = 5;
-/// Upper bound for the p99 failover time. A failover takes longer than this when a split vote forces a second election.
+/// Upper bound for the p99 failover time. A failover can exceed this bound when a split vote forces a second election.
 const P99_FAILOVER: Duration = Duration::from_secs(3);
 /// Timeout for any single failover: enough for three elections in a row.
 pub const FAILOVER_WITHIN: Duration = Duration::from_secs(6);
@@ -54,7 +54,7 @@ impl Evidence {
         self.failovers.insert(before, took);
     }
 
-    /// Fails if something required has not happened often enough.
+    /// Fails if an event occurred less often than [`Evidence::require`] demands, or if failovers were too slow.
     pub fn check(&self) -> Result<()> {
         let lacking = |(what, times): (&String, &u64)| {
             let seen = self.count(what);
@@ -99,16 +99,16 @@ impl Evidence {
         text
     }
 
-    /// Writes the report to the file named by `CONCLAVE_REPORT`, if set. Called repeatedly, so that an aborted run
-    /// leaves a partial report.
+    /// Writes the report to the file named by `CONCLAVE_REPORT`, if that variable is set. Suites call this repeatedly,
+    /// so that an aborted run leaves a partial report.
     pub fn save(&self) -> Result<()> {
         let Some(path) = std::env::var_os(REPORT).map(PathBuf::from) else { return Ok(()) };
         std::fs::write(&path, self.report()).with_context(|| format!("write {}", path.display()))
     }
 }
 
-/// Reads a suite's size, such as its number of power cuts, from an environment variable. Returns the default `own` if
-/// the variable is not set.
+/// Reads a suite's size, such as its number of power cuts, from an environment variable. If the variable is not set,
+/// returns the argument `own` as the default.
 pub fn size(variable: &str, own: u64) -> u64 {
     std::env::var(variable).ok().and_then(|size| size.parse().ok()).unwrap_or(own)
 }

@@ -1,4 +1,5 @@
-//! Injects faults inside hosts: crash points that pause them, and planted bugs.
+//! Injects two kinds of faults into hosts. A crash point is a place in the code where a host pauses itself. A planted
+//! bug is a deliberate bug that the tests must catch.
 //!
 //! The hosts run the fault-injection build, see the crate `conclave-faults`. A host that reaches its crash point pauses
 //! with all its connections open. The test detects the pause and kills the host, cuts its power, or resumes it.
@@ -23,11 +24,12 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// is enough.
 const LEAD_ATTEMPTS: usize = 12;
 
-/// Lock held by the running test. Two clusters at once on two cores would distort each other's timings.
+/// Lock that lets only one test run at a time. On a two-core machine, two concurrent clusters would distort each
+/// other's timings.
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// Runs a test on a [`Site`] with the fault-injection build. `name` is the name of the calling function. The hosts get
-/// `environment` at every start.
+/// Runs a test on a [`Site`] whose hosts run the fault-injection build. `name` must be the name of the calling test
+/// function. `environment` holds environment variables that are set at every start of a host.
 pub fn with_faults(
     name: &str,
     layout: Layout,
@@ -64,17 +66,20 @@ pub fn run_test_on_site(
 }
 
 impl Site {
-    /// Disables the planted bug on this host from its next start on.
+    /// Makes this host run without the deliberate bug that `CONCLAVE_PLANTED_BUG` selects. Takes effect at the host's
+    /// next start.
     pub fn disable_planted_bug(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, Some(""));
     }
 
-    /// Enables the requested planted bug, if any, on this host from its next start on.
+    /// Makes this host run with the deliberate bug that the test's own `CONCLAVE_PLANTED_BUG` selects, if any. Takes
+    /// effect at the host's next start.
     pub fn enable_planted_bug(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, None);
     }
 
-    /// Sets a crash point, such as `applied:20`, at which the host pauses after its next start.
+    /// Sets the crash point at which the host pauses after its next start. For example, `applied:20` pauses the host
+    /// the 20th time it reaches the point `applied`.
     pub fn arm(&mut self, host: usize, point: &str) {
         self.cluster_mut().set_host_environment(host, CRASH_POINT, Some(point));
     }
@@ -100,7 +105,8 @@ impl Site {
     pub fn is_paused_at_crash_point(&self, host: usize) -> Result<bool> {
         let pid = self.cluster().host_pid(host).context("the host does not run")?;
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
-        // The command name, which precedes the state, may contain spaces and parentheses.
+        // In `/proc/<pid>/stat`, the process state follows the command name in parentheses. Split at the last `)`,
+        // because the name may contain spaces and parentheses.
         let state = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().next());
         Ok(state == Some("T"))
     }
@@ -116,8 +122,9 @@ impl Site {
 
     /// Makes `host` the leader of a room's shard. All hosts must be running.
     ///
-    /// Waits until all replicas have caught up, and stops the host that is neither `host` nor the leader. Then stops
-    /// the leader gracefully, which can hand over only to `host`. Restarts both stopped hosts.
+    /// Waits until all replicas have caught up, and stops the host that is neither `host` nor the current leader. Next
+    /// stops the leader gracefully, so that `host` is the only candidate for the leadership transfer. Finally restarts
+    /// both stopped hosts.
     pub async fn make_leader(&mut self, host: usize, room: &str) -> Result<()> {
         for _ in 0..LEAD_ATTEMPTS {
             self.wait_until_replicated(REPLICATED_WITHIN).await?;

@@ -1,15 +1,16 @@
 //! Generates a steady load, records every acknowledgement, and compares that record with the cluster's data.
 //!
-//! Each room has a writer, which posts numbered messages and sends numbered items through a session, and a reader,
-//! which polls the room's revision. A body can be regenerated from its number, so bodies are compared byte by byte. A
-//! write without a response is *unknown*: it may be stored once or not at all. The write rate bounds the load.
+//! Each room has one writer task and one reader task. The writer posts messages and sends queue items through a
+//! session, and gives each write a number. The reader polls the room's revision. A write's body is generated from its
+//! number, so the test can regenerate the body and check every byte. A write without a response has an *unknown*
+//! outcome: it may be stored once or not at all. Writers send at a limited rate, so they do not saturate the cluster.
 //!
 //! [`Ledger::compare`] checks these invariants:
-//! - Each acknowledged message is stored at its revision, and each acknowledged item at its position.
+//! - Each acknowledged message is stored at its revision, and each acknowledged item at its queue position.
 //! - The room contains only data that the writer wrote, and nothing twice.
-//! - Acknowledged numbers increase with their revisions.
+//! - Acknowledged writes are stored in the order in which the writer submitted them.
 //! - An item that the consumer has acked is never delivered again.
-//! - No read returns a revision older than a write acknowledged before the read.
+//! - A read returns at least the revision of every write that was acknowledged before the read began.
 
 mod account;
 mod book;
@@ -36,7 +37,7 @@ const READ_WITHIN: Duration = Duration::from_secs(5);
 pub struct Ledger {
     client: Client,
     books: Vec<SharedBook>,
-    /// For each room, the number of the last write submitted when [`Ledger::flow`] was last called.
+    /// For each room, the number of writes that had been submitted when [`Ledger::flow`] was last called.
     marks: Vec<u64>,
     stop: watch::Sender<bool>,
     tasks: JoinSet<Result<()>>,
@@ -46,7 +47,7 @@ pub struct Ledger {
 type SharedBook = Arc<Mutex<Book>>;
 
 impl Ledger {
-    /// Creates the rooms and begins to write in them.
+    /// Creates the rooms and starts a writer task and a reader task for each room.
     pub async fn open(client: Client, rooms: usize) -> Result<Ledger> {
         let (stop, stopped) = watch::channel(false);
         let mut ledger = Ledger { client, books: Vec::new(), marks: Vec::new(), stop, tasks: JoinSet::new() };
@@ -67,7 +68,8 @@ impl Ledger {
         self.books.iter().map(name).collect()
     }
 
-    /// Waits until every room has acknowledged a write submitted after this call. Returns the time that took.
+    /// Waits until every room accepts writes, that is, has acknowledged a write that was submitted after this call
+    /// began. Returns the time waited.
     pub async fn flow(&mut self, within: Duration) -> Result<Duration> {
         let began = Instant::now();
         self.marks = self.books.iter().map(|book| lock(book).asked()).collect();
@@ -89,7 +91,8 @@ impl Ledger {
         }
     }
 
-    /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`] began.
+    /// Returns how many new writes have been acknowledged since [`Ledger::flow`] was last called. Writes submitted
+    /// before that call do not count.
     pub fn acknowledged_since_last_write_check(&self) -> u64 {
         let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
@@ -107,8 +110,9 @@ impl Ledger {
         self.books.iter().map(|book| lock(book).take_longest_pause()).max().unwrap_or_default()
     }
 
-    /// Reads all rooms and consumes all items while writes continue, and compares them with the acknowledged writes. An
-    /// error means that the cluster could not be read. Lost writes are reported in the result.
+    /// Reads the messages and consumes the queue items of every room, and compares them with the acknowledged writes.
+    /// The writers keep running during the comparison. Returns an error only if the cluster could not be read. Lost
+    /// writes are counted in the returned [`Account`].
     pub async fn compare(&self) -> Result<Account> {
         let mut sum = Account::default();
         for book in &self.books {
@@ -124,7 +128,8 @@ impl Ledger {
         Ok(account)
     }
 
-    /// Stops writing, waits until every write is answered or abandoned, and runs a final comparison.
+    /// Stops the writers and waits until every write has a response or has failed. Then runs [`Ledger::compare`] a last
+    /// time.
     pub async fn close(mut self) -> Result<Account> {
         self.stop.send_replace(true);
         while let Some(ended) = self.tasks.join_next().await {
@@ -145,7 +150,8 @@ async fn create(client: &Client, room: &str) -> Result<()> {
     .await
 }
 
-/// Polls a room's revision, which must never be below a revision acknowledged before the read began.
+/// Polls a room's revision. Records a stale read if the revision is lower than one that the test had seen before the
+/// read began.
 async fn read(client: Client, book: SharedBook, mut stop: watch::Receiver<bool>) -> Result<()> {
     let name = lock(&book).room().to_owned();
     let mut turns = tokio::time::interval(READ_EVERY);

@@ -1,5 +1,5 @@
-//! Shared code of the process-level suites: clusters of real processes, recorded editing traces, and clients that
-//! replay them.
+//! Shared code of the test suites that run real processes. It starts clusters, loads recorded editing traces, and
+//! replays the traces through clients.
 
 pub mod alone;
 pub mod browser;

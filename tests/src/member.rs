@@ -1,4 +1,5 @@
-//! A simulated room member that randomly edits, posts, sends, leaves and rejoins, and records everything it receives.
+//! A simulated participant of a room, which records everything it receives. At random, it edits a document, posts
+//! durable messages, sends ephemeral messages, or leaves and rejoins the room.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +35,7 @@ pub struct Complete {
     pub clocks: Clocks,
 }
 
-/// Final state seen by one member.
+/// The messages and the document text that one member has seen by the end of the test.
 #[derive(Debug)]
 pub struct Memory {
     /// Message bodies by revision: those that the member received and those that it posted.
@@ -45,7 +46,7 @@ pub struct Memory {
     pub left_and_came_back: u64,
 }
 
-/// Result of a durable action.
+/// Result of a member's completed request.
 enum Done {
     Posted { revision: u64, body: Bytes },
     Other,
@@ -68,7 +69,7 @@ pub struct Member {
     replica: Replica,
     assembly: Assembly,
     messages: BTreeMap<u64, Bytes>,
-    /// Revision of the last message received. The next one must be higher.
+    /// Revision of the last durable message received. The next message must have a higher revision.
     told: u64,
     cursor: u64,
     present: BTreeSet<String>,
@@ -105,8 +106,8 @@ impl Member {
         }
     }
 
-    /// Performs random actions until the time `until`, and then signals `stopped`. Keeps receiving until this member's
-    /// view matches the room's final state.
+    /// Performs random actions until the time `until`, and then signals `stopped`. Keeps receiving events until this
+    /// member has the last message and all document updates that `complete` describes.
     pub async fn live(
         mut self,
         until: Instant,
@@ -179,8 +180,8 @@ impl Member {
         })
     }
 
-    /// Closes the session gracefully, waits for all replies, and opens a new session that resumes after the last
-    /// message received.
+    /// Closes the session gracefully and waits for all replies. Then opens a new session, whose message subscription
+    /// continues after the last message received.
     async fn leave_and_come_back(&mut self, attached: Attached) -> Result<Attached> {
         let Attached { session, messages, document, ephemeral, participants } = attached;
         self.cursor = self.cursor.max(messages.cursor());
@@ -259,8 +260,9 @@ impl Member {
         Ok(())
     }
 
-    /// Records a message under its revision. The same message may be recorded twice: a member learns of its own post
-    /// from the reply, and may receive it again through the subscription of a later session.
+    /// Records a message under its revision. A member may record its own message twice. The member first records the
+    /// message when the post is acknowledged. After rejoining, the member may receive the same message through its new
+    /// subscription.
     fn remember(&mut self, revision: u64, body: Bytes) -> Result<()> {
         let known = self.messages.insert(revision, body.clone());
         ensure!(known.is_none_or(|known| known == body), "{}: two messages at revision {revision}", self.name);

@@ -1,8 +1,9 @@
-//! Drives unmodified Yjs clients, each a Node process or a Python process with pycrdt.
+//! Drives unmodified Yjs clients, called editors. Each editor is a Node.js process, or a Python process that uses
+//! pycrdt.
 //!
-//! The program `tests/editors/editor.mjs` holds a document and a provider as published on npm. `editor.py` does the
-//! same for pycrdt. [`Kit`] locates their dependencies. If these are not installed, a test prints a notice and counts
-//! as skipped.
+//! The program `tests/editors/editor.mjs` connects a Yjs document through an unmodified provider from npm. `editor.py`
+//! connects a pycrdt document. [`Kit`] locates the packages that both programs need. If the packages are not installed,
+//! a test prints a notice and counts as skipped.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::Write;
@@ -19,7 +20,8 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
 
-/// Environment variable, set by `cargo xtask test`, that names the folder of the packages. Default: `tests/editors`.
+/// Environment variable that names the folder in which the editors' packages are installed. `cargo xtask test` sets it.
+/// Default: `tests/editors`.
 const FOLDER: &str = "CONCLAVE_EDITORS";
 const EDITOR: &str = include_str!("../editors/editor.mjs");
 const PYTHON_EDITOR: &str = include_str!("../editors/editor.py");
@@ -28,24 +30,24 @@ const PYTHON_PAUSES: [(&str, &str); 2] =
     [("WEBSOCKETS_BACKOFF_INITIAL_DELAY", "0.2"), ("WEBSOCKETS_BACKOFF_MIN_DELAY", "0.2")];
 const OLDEST_NODE: u32 = 18;
 
-/// Timeout for any editor command or event. It is far above the normal duration, and longer than any injected fault
-/// plus a provider's reconnect delay.
+/// Timeout for any editor command or event, far above the normal duration. The timeout is long enough for any injected
+/// fault to end and for the Yjs provider to reconnect afterwards.
 pub const WITHIN: Duration = Duration::from_secs(45);
 
 /// Installed packages needed to run editors.
 #[derive(Debug, Clone)]
 pub struct Kit {
-    /// Holds `node_modules`, and perhaps `venv`.
+    /// Folder that holds `node_modules`, and the Python `venv` if pycrdt is installed.
     folder: PathBuf,
 }
 
 impl Kit {
-    /// Finds Node and the editors' packages on this machine. The error names the missing one.
+    /// Finds Node.js and the editors' packages on this machine. If either is missing, the error says which.
     pub fn find() -> Result<Kit> {
         require_nodejs()?;
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("editors");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from);
-        // npm writes this file last.
+        // npm writes `.package-lock.json` last, so the file proves that the installation is complete.
         let is_here = folder.join("node_modules/.package-lock.json").is_file();
         ensure!(is_here, "the editors' packages are not installed (cargo xtask test does, or npm ci in tests/editors)");
         Ok(Kit { folder })
@@ -66,7 +68,8 @@ impl Kit {
         command
     }
 
-    /// Starts an editor on the newest release of its provider; it connects by itself.
+    /// Starts an editor process that uses the newest tested release of the chosen Yjs provider. The editor connects to
+    /// the gateway on its own.
     pub fn open(&self, opening: EditorOptions<'_>) -> Result<Editor> {
         self.open_release(opening.protocol.newest(), opening, &[])
     }
@@ -112,15 +115,15 @@ pub fn require_nodejs() -> Result<()> {
     Ok(())
 }
 
-/// Reports a skipped test, bypassing output capture: one line on stderr for the user, and one on stdout that xtask
-/// counts.
+/// Reports a skipped test, bypassing the test harness's output capture. Writes one line to stderr for the user. Writes
+/// another line to stdout, from which `cargo xtask` counts the skipped tests.
 pub fn report_skipped(test: &str, reason: &anyhow::Error) {
     // Ignore write errors: a closed terminal must not fail the test.
     let _ = writeln!(std::io::stderr(), "\nSKIPPED: {test}: {reason:#}");
     let _ = writeln!(std::io::stdout(), "\nskipped: {test}: {reason:#}");
 }
 
-/// A release of a provider that is tested.
+/// One tested release of a Yjs provider, such as y-websocket 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Release {
     pub protocol: Protocol,
@@ -147,7 +150,8 @@ impl Release {
 pub enum Protocol {
     YWebsocket,
     Hocuspocus,
-    /// pycrdt without a provider, connected to the y-websocket endpoint. It supports only insert and read.
+    /// pycrdt without a provider library, connected to the gateway's y-websocket endpoint. This editor supports only
+    /// the commands `insert` and `read`.
     Pycrdt,
 }
 
@@ -155,7 +159,7 @@ impl Protocol {
     /// The providers that come from npm.
     pub const ALL: [Protocol; 2] = [Protocol::YWebsocket, Protocol::Hocuspocus];
 
-    /// The newest release that is tested.
+    /// Returns the newest tested release of this Yjs provider.
     pub const fn newest(self) -> Release {
         let package = match self {
             Protocol::YWebsocket => "y-websocket",
@@ -193,24 +197,27 @@ pub struct EditorOptions<'a> {
     /// Document path. y-websocket puts it into the URL unescaped.
     pub document: &'a str,
     pub token: &'a str,
-    /// Value of y-websocket's `create` parameter for a missing document, if set.
+    /// Value of the `create` parameter in y-websocket's URL, which decides whether a missing document is created.
+    /// `None` omits the parameter.
     pub create: Option<bool>,
 }
 
-/// Status of an editor, without the potentially large text.
+/// Length and sync status of an editor's document. Omits the document's text, which may be large.
 #[derive(Debug, Clone, Deserialize)]
 pub struct EditorStatus {
     /// Length of the text as Yjs counts it, in UTF-16 units.
     pub length: usize,
     pub synced: bool,
-    /// Number of changes not yet known to be durable. Only Hocuspocus counts them.
+    /// Number of local changes that the server has not yet acknowledged as durable. Only the Hocuspocus provider
+    /// reports this number.
     pub unsynced: Option<u64>,
     /// Number of times that the editor has connected.
     pub connects: u64,
 }
 
 impl EditorStatus {
-    /// Returns true if the editor is synced and, where its protocol reports that, has no unacknowledged changes.
+    /// Returns true if the editor is synced and has no unacknowledged changes. Only Hocuspocus reports unacknowledged
+    /// changes.
     pub fn is_settled(&self) -> bool {
         self.synced && self.unsynced.unwrap_or(0) == 0
     }
@@ -266,7 +273,7 @@ impl Editor {
         self.ask(json!({"do": "delete", "at": at, "length": length})).await.map(drop)
     }
 
-    /// Undoes the editor's own last change that is still visible.
+    /// Undoes this editor's most recent change that is still visible in the document.
     pub async fn undo(&mut self) -> Result<()> {
         self.ask(json!({"do": "undo"})).await.map(drop)
     }
@@ -285,7 +292,8 @@ impl Editor {
         self.ask(json!({"do": "stateless", "payload": payload})).await.map(drop)
     }
 
-    /// Starts random edits, with pauses to receive updates. The editor emits the event `scribbled` when it is done.
+    /// Makes the editor start `edits` random edits in the background. The editor pauses between edits to receive
+    /// updates, and emits the event `scribbled` when it is done.
     pub async fn scribble(&mut self, seed: u32, edits: u32) -> Result<()> {
         self.ask(json!({"do": "scribble", "seed": seed, "edits": edits})).await.map(drop)
     }
@@ -379,8 +387,8 @@ impl Editor {
                 if predicate(&answer) {
                     return Ok::<_, anyhow::Error>(answer);
                 }
-                // The editor reports any change since the last query, so a change right after the response is not
-                // missed.
+                // Wait for the next change. The editor emits `changed` for any change since the last query, so this
+                // wait cannot miss a change that happened right after the response.
                 self.event("changed").await?;
             }
         };
@@ -389,7 +397,7 @@ impl Editor {
         waited.with_context(told)?.with_context(told)
     }
 
-    /// Returns the next unconsumed event of this kind, waiting if necessary.
+    /// Removes and returns the editor's oldest buffered event of this kind. Waits for one if none is buffered.
     pub async fn event(&mut self, kind: &str) -> Result<Value> {
         let waiting = async {
             loop {
@@ -405,7 +413,7 @@ impl Editor {
         waited.with_context(|| format!("{}: {kind:?}, within {WITHIN:?}; it told {:?}", self.name, self.events))?
     }
 
-    /// Returns true if an unconsumed event of this kind is buffered.
+    /// Returns true if the editor has emitted an event of this kind that the test has not consumed yet.
     pub fn told(&self, kind: &str) -> bool {
         self.events.iter().any(|event| event["event"] == kind)
     }
@@ -421,8 +429,8 @@ impl Editor {
                     ensure!(line["answer"] == command["do"], "another answer: {line}");
                     return Ok(line);
                 }
-                // Buffer the event, except a `changed` event during `read` or `look`, whose response already includes
-                // that change.
+                // Buffer the event for later. Drop a `changed` event that arrives during a `read` or `look` command,
+                // because the command's response already includes the change.
                 if !(line["event"] == "changed" && (command["do"] == "read" || command["do"] == "look")) {
                     self.events.push_back(line);
                 }

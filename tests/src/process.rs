@@ -1,7 +1,7 @@
 //! Starts, signals and stops one process of a test cluster.
 //!
-//! The command line is kept, so that the process can restart as the same node. All of its runs append to one log file.
-//! Dropping a [`Process`] kills it.
+//! A [`Process`] remembers its command line, so that it can restart as the same node. After a restart, the process
+//! appends to the same log file. Dropping a [`Process`] kills it.
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -57,7 +57,8 @@ impl Process {
         self.launch.environment.extend(value.map(|value| (key.to_owned(), value.to_owned())));
     }
 
-    /// Replaces the binary that precedes `role` in the command line, from the next start on.
+    /// Replaces the binary in the command line, from the next start on. The binary is the word before the subcommand
+    /// `role`, as in `conclave host`.
     pub fn set_program(&mut self, role: &str, program: &Path) {
         let role = self.launch.command.iter().position(|word| word == role);
         if let Some(word) = role.and_then(|role| self.launch.command.get_mut(role.checked_sub(1)?)) {
@@ -104,7 +105,7 @@ impl Process {
         }
     }
 
-    /// Waits until the process ends by itself with an error, and returns what it has logged so far.
+    /// Waits until the process exits by itself with an error status, and returns its log.
     pub async fn refused(&mut self) -> Result<String> {
         let until = Instant::now() + READY_WITHIN;
         let status = loop {
@@ -128,7 +129,7 @@ impl Process {
         Ok(status)
     }
 
-    /// Returns the output of all runs of the process.
+    /// Returns everything that the process has logged, across all restarts.
     pub fn log(&self) -> String {
         let bytes = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&bytes).into_owned()
@@ -138,7 +139,8 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // SIGKILL also ends a paused process. Neither call can fail for our own child.
+            // SIGKILL also ends a paused process. Ignore the results, because `kill` and `wait` cannot fail for our own
+            // child process.
             let _ = child.kill();
             let _ = child.wait();
         }

@@ -1,4 +1,4 @@
-//! Measures the longest gap in a stream of events.
+//! Measures the longest time between two consecutive events of a workload.
 
 use std::time::{Duration, Instant};
 
@@ -43,7 +43,8 @@ impl Progress {
         self.state.lock().unwrap_or_else(PoisonError::into_inner).events
     }
 
-    /// The longest gap, and when it began.
+    /// Returns the longest time between two events, and the offset from the start of the measurement at which that gap
+    /// began.
     pub fn longest_gap(&self) -> (Duration, Duration) {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         (state.longest, state.longest_at)

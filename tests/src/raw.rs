@@ -1,6 +1,8 @@
-//! A gRPC client without validation, which sends any authorization, any bytes and any order of frames.
+//! A gRPC client that does not validate what it sends. Tests use it to send invalid tokens, malformed bytes and frames
+//! in the wrong order.
 //!
-//! The regular client rejects most such input locally. This client tests that the cluster rejects it too.
+//! The regular client rejects most invalid input before sending it. The raw client lets tests check that the cluster
+//! also rejects invalid input.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, BufMut, Bytes};
@@ -18,11 +20,12 @@ use tonic::{Request, Status, Streaming};
 
 /// Maximum size of a response that a test reads.
 const MAX_ANSWER_BYTES: usize = 40 << 20;
-/// Capacity of the outgoing frame queue. It exceeds any flow-control window, so a test can queue all its frames even if
-/// the cluster does not read them.
+/// Capacity of the outgoing frame queue. The queue is larger than any flow-control window, so a test can enqueue all
+/// its frames even if the cluster stops reading.
 const FRAMES_WAITING: usize = 4_096;
 
-/// One connection. Clients derived from it with the `with_` methods share the connection.
+/// A gRPC client that sends raw bytes over one connection. The `with_` methods return clients that share the
+/// connection.
 #[derive(Debug, Clone)]
 pub struct RawClient {
     channel: Channel,
@@ -63,7 +66,8 @@ impl RawClient {
         other
     }
 
-    /// Calls a unary `service/method` of the public API. A valid call has exactly one request message.
+    /// Calls a unary method of the public API, named as `service/method`. A valid call has exactly one entry in
+    /// `messages`; a test may pass any other number.
     pub async fn call(&self, method: &str, messages: Vec<Bytes>) -> Result<Bytes, Status> {
         let mut grpc = self.grpc().await?;
         let request = self.request(futures::stream::iter(messages));
@@ -84,7 +88,7 @@ impl RawClient {
         grpc.streaming(request, path(method)?, RawBytesCodec).await?.into_inner().message().await
     }
 
-    /// Opens a session's stream and sends nothing.
+    /// Opens a `SessionService/Connect` stream without sending Hello or any other frame.
     pub async fn open(&self) -> Result<RawSession, Status> {
         let mut grpc = self.grpc().await?;
         let (frames, outgoing) = mpsc::channel(FRAMES_WAITING);
@@ -92,7 +96,7 @@ impl RawClient {
         Ok(RawSession { frames, replies: replies.into_inner() })
     }
 
-    /// Opens a session in a room, new or resumed.
+    /// Opens a session stream, sends `hello` and waits for the Welcome. `hello` may start a new session or resume one.
     pub async fn attach(&self, hello: Hello) -> Result<(RawSession, Welcome), Status> {
         let mut session = self.open().await?;
         session.send(&ClientFrame { body: Some(client_frame::Body::Hello(hello)), ..Default::default() });
@@ -117,7 +121,7 @@ fn path(method: &str) -> Result<PathAndQuery, Status> {
     format!("/conclave.v1.{method}").parse().map_err(|_| Status::invalid_argument("not a path"))
 }
 
-/// A session's stream, frame by frame.
+/// A session stream on which a test sends and reads individual frames.
 #[derive(Debug)]
 pub struct RawSession {
     frames: mpsc::Sender<Bytes>,

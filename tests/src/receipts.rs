@@ -1,8 +1,8 @@
 //! A queue sender that records which items were acknowledged, and checks the queue against that record.
 //!
-//! Items are sent one at a time, each with a request id, and retried until acknowledged. So in the end the queue must
-//! hold exactly the items that were sent. A missing item was lost, a duplicate was applied twice, and an item that was
-//! never sent is a phantom.
+//! The sender sends one item at a time, and retries with the same request id until the item is acknowledged. The
+//! request id makes retries idempotent, so in the end the queue must hold each sent item exactly once. The check fails
+//! if an item is missing, is stored twice, or was never sent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -58,14 +58,14 @@ impl Sending {
 
     /// Stops sending once the item in flight is acknowledged, and returns the record of all acknowledged items.
     pub async fn take_back(self) -> Result<Receipts> {
-        // A failed task has dropped the receiver. The next line returns its error.
+        // Ignore the send error: it means that the task has already failed, and the next line returns the task's error.
         let _ = self.taken_back.send(());
         self.task.await?
     }
 }
 
 impl Receipts {
-    /// Waits until the cluster serves, and creates the room.
+    /// Waits until the cluster accepts requests, and creates the room.
     pub async fn open(cluster: &Cluster, room: &str) -> Result<Receipts> {
         let client = cluster.client_with_room("sender", room).await?;
         Ok(Receipts { client, queue: format!("rooms/{room}/queues/receipts"), sent: Vec::new() })
@@ -141,8 +141,8 @@ impl Receipts {
         SendItemsRequest { parent: self.queue.clone(), items, request_id, ..Default::default() }
     }
 
-    /// Receives all items in the queue and compares them with the acknowledged ones. Items in `unknown` may be present
-    /// or absent, because their sends got no response.
+    /// Receives all items in the queue and compares them with the acknowledged items. `unknown` lists items whose send
+    /// got no response; the queue may or may not contain them.
     pub async fn settle(self, unknown: &[Bytes]) -> Result<()> {
         let held: Vec<Bytes> = self.receive_all().await?.into_iter().map(|delivery| delivery.body).collect();
         for (number, body) in self.sent.iter().enumerate() {
@@ -166,8 +166,8 @@ impl Receipts {
             if page.is_empty() {
                 break;
             }
-            // Ack each page before receiving the next. A queue limits how many items may be leased at once, and on a
-            // fast machine the test sends more items than that limit.
+            // Ack each batch before receiving the next. A queue limits how many items may be leased at once. On a fast
+            // machine the test sends more items than that limit, so it cannot lease them all first.
             self.ack_page(number, &page).await?;
             deliveries.extend(page);
         }
@@ -195,7 +195,7 @@ impl Receipts {
         }
     }
 
-    /// Receives one page of items. Retries return the same page, because they use the same request id.
+    /// Receives one batch of items. A retry uses the same request id and therefore gets the same batch.
     async fn receive_page(&self, number: u32) -> Result<Vec<Delivery>> {
         let request = ReceiveItemsRequest {
             parent: self.queue.clone(),

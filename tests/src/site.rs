@@ -1,9 +1,10 @@
-//! A site is a cluster of real processes together with its disks, network and clocks, each of which can be made to
-//! fail.
+//! A site is a test cluster of real processes, together with disks, a network and clocks into which tests can inject
+//! faults.
 //!
-//! [`Cluster`] controls the processes. A site gives them their own disk images, network namespaces and clocks, as its
-//! [`Layout`] specifies. A test whose site has any of these runs in [`enclosed()`], so that nothing is left behind.
-//! [`damage`] corrupts the files of a stopped host. [`supervision`] restarts a host that has exited by itself.
+//! [`Cluster`] controls the processes. The [`Layout`] specifies whether each host gets its own disk image, network
+//! namespace and clock. A test that uses disk images, network namespaces or separate clocks runs inside [`enclosed()`],
+//! which cleans them up. [`damage`] corrupts the files of a stopped host. [`supervision`] restarts a host that has
+//! exited by itself.
 
 pub mod clock;
 pub mod damage;
@@ -34,7 +35,7 @@ pub use self::enclosed::{Need, enclosed};
 /// Storage for the hosts' data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disks {
-    /// Folders of the machine's own disk.
+    /// Each host uses an ordinary folder on the machine's disk.
     Shared,
     /// One disk image of this size per host.
     Images { mib: u64 },
@@ -55,7 +56,7 @@ pub enum Clocks {
     PerHost,
 }
 
-/// Configuration of a site: its size and its kinds of disks, network and clocks.
+/// Configuration of a test cluster: the numbers of hosts and shards, and the kinds of disks, network and clocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Layout {
     pub hosts: usize,
@@ -65,8 +66,8 @@ pub struct Layout {
     pub clocks: Clocks,
 }
 
-/// Size of a host's disk image, which is a sparse file. It must exceed 64 GiB: after the disk was full, RocksDB resumes
-/// writing by itself only when that much space is free.
+/// Size of a host's disk image, which is a sparse file. Once a disk has been full, RocksDB resumes writing by itself
+/// only when 64 GiB are free. The image must therefore be larger than 64 GiB.
 pub const IMAGE_MIB: u64 = 80 << 10;
 
 impl Layout {
@@ -76,13 +77,14 @@ impl Layout {
         Layout { hosts, shards, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::Shared }
     }
 
-    /// Returns a layout that supports every kind of fault.
+    /// Returns a layout in which each host has its own disk image, network namespace and clock, so that every kind of
+    /// fault can be injected.
     pub fn full(hosts: usize, shards: u16) -> Layout {
         let disks = Disks::Images { mib: IMAGE_MIB };
         Layout { hosts, shards, disks, wires: Wires::Namespaces, clocks: Clocks::PerHost }
     }
 
-    /// Returns the machine capabilities that this layout requires.
+    /// Returns the system features, such as loop devices or iptables, that the machine needs for this layout.
     pub fn needs(&self) -> Vec<Need> {
         let disks = matches!(self.disks, Disks::Images { .. }).then_some(Need::Images);
         let wires = matches!(self.wires, Wires::Namespaces).then_some(Need::Wires);
@@ -102,13 +104,15 @@ pub struct Site {
     network: Option<Network>,
     clocks: Vec<Clock>,
     data: Vec<PathBuf>,
-    /// File damage that may still be undetected, with the index of its host.
+    /// File corruptions that the test injected and that the host may not have detected yet, each with the index of the
+    /// host.
     damages: Vec<(usize, Damage)>,
     _folder: TempDir,
 }
 
 impl Site {
-    /// Builds the site and starts hosts and gateway; the cluster may not serve yet.
+    /// Creates the disks, network and clocks, and starts the hosts and the gateway. Does not wait until the cluster
+    /// accepts requests.
     pub fn start(layout: Layout) -> Result<Site> {
         Site::start_with(layout, &[])
     }
@@ -130,7 +134,8 @@ impl Site {
         })
     }
 
-    /// Like [`Site::start`], but `furnish` may change the launch settings of each host.
+    /// Like [`Site::start`], but calls `furnish` for each host. The callback gets the host's index and launch settings,
+    /// and returns the settings to use.
     pub fn start_with_host_configs(
         layout: Layout,
         furnish: impl Fn(usize, NodeConfig) -> Result<NodeConfig>,
@@ -190,7 +195,7 @@ impl Site {
         self.cluster.start_host(host)
     }
 
-    /// Kills a host with SIGKILL. A host that has already exited counts as killed and is not restarted.
+    /// Kills a host with SIGKILL. If the host has already exited by itself, only cancels its automatic restart.
     pub fn kill_host(&mut self, host: usize) -> Result<()> {
         self.kill_running(&[host])
     }
@@ -205,7 +210,8 @@ impl Site {
         self.supervisor.endings()
     }
 
-    /// Waits until every replica exists and has caught up, restarting hosts meanwhile. Returns the time that took.
+    /// Waits until every replica exists and has caught up. While waiting, restarts hosts that exit by themselves.
+    /// Returns the time waited.
     pub async fn wait_until_replicated(&mut self, within: Duration) -> Result<Duration> {
         let began = Instant::now();
         loop {
@@ -233,7 +239,8 @@ impl Site {
         shut_down(&self.disks_of(&[host])?)
     }
 
-    /// Remounts a failed disk with the data that was synced. The host is killed if it is running, and is not restarted.
+    /// Kills the host if it is running, and remounts its failed disk. Only synced data survives the remount. Does not
+    /// restart the host.
     pub fn repair_disk(&mut self, host: usize) -> Result<()> {
         self.kill_running(&[host])?;
         self.disk(host)?.mount_again()
@@ -248,10 +255,10 @@ impl Site {
         self.disk(host)?.free()
     }
 
-    /// Damages a file of a stopped host. Returns `None` if the host has no such file.
+    /// Damages a file of a stopped host. Returns `None` if the host has no file of the kind `part`.
     ///
-    /// First reverts any flipped bit that remains on another host. Otherwise two of the three replicas could be damaged
-    /// at once, which Conclave does not guarantee to survive.
+    /// First reverts the bit flips that earlier calls left on other hosts. Conclave does not guarantee to survive
+    /// damage to two of the three replicas at once.
     pub fn damage(&mut self, host: usize, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
         ensure!(!self.cluster.is_host_running(host), "host {host} runs: its files are not to be touched");
         for (_, hidden) in self.damages.extract_if(.., |(damaged, _)| *damaged != host) {
@@ -312,7 +319,7 @@ fn host_node_config(index: usize, data: &Path, network: Option<&Network>, clock:
     Ok(NodeConfig { address, data: data.to_owned(), inside, environment, ..NodeConfig::default() })
 }
 
-/// Returns the setting that a node requires to listen without TLS on an address other than loopback.
+/// Returns the environment variable that allows a node to listen without TLS on a non-loopback address.
 fn insecure(role: &str) -> Vec<(String, String)> {
     vec![(format!("CONCLAVE_{role}_INSECURE"), "true".to_owned())]
 }

@@ -35,9 +35,10 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
 
 /// Checks that all Raft groups, including the metadata group, are fully replicated. The error names the failed
 /// condition:
-/// - Every replica in the cluster table exists under its id, is running and is a voter.
+/// - Every replica that the cluster table lists is running with the listed replica id, and is a voter.
 /// - Every replica has applied all entries that any replica had applied when the check began.
-/// - No group has other voters, and every group has a leader.
+/// - No group has a voter that the cluster table does not list.
+/// - Every group has a leader.
 pub async fn whole(cluster: &Cluster) -> Result<()> {
     // First read the highest applied index of each group, then require every replica to reach it.
     let reached = furthest(&groups(cluster).await?);
@@ -70,8 +71,8 @@ pub async fn highest_log_index(cluster: &Cluster) -> Result<u64> {
     Ok(end)
 }
 
-/// Returns true if these hosts have purged the only shard's log past `index`, so that a replica at `index` needs a
-/// snapshot.
+/// Returns true if all of `hosts` have purged Raft log entries beyond `index`. A replica whose log ends at `index` can
+/// then catch up only from a snapshot. The cluster must have exactly one shard.
 pub async fn have_purged_past(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {
     for host in hosts {
         if status_of_only_shard(cluster, *host).await?.purged_index.is_none_or(|purged| purged <= index) {

@@ -16,16 +16,17 @@ use super::book::{Book, Kind};
 use super::{SharedBook, lock};
 use conclave_workload::patience::eventually;
 
-/// Timeout for the next update while reading a room's log.
+/// Timeout for the next stream message while reading a room's message log.
 const SILENT_FOR: Duration = Duration::from_secs(15);
 /// Maximum number of items per receive.
 const ITEMS_AT_ONCE: u32 = 128;
-/// Lease of the items received here. If an ack is lost, the item is delivered again after this time.
+/// Lease duration for the items that the comparison receives. If an ack is lost, the item is delivered again after this
+/// time.
 const LEASE: Duration = Duration::from_secs(30);
-/// Maximum number of violations that are described individually.
+/// Maximum number of violations that the failure message describes. Further violations are only counted.
 const MAX_REPORTED: usize = 20;
 
-/// Result of a comparison.
+/// Result of comparing the acknowledged writes with the cluster's data: counts of writes, reads and violations.
 #[derive(Debug, Default, Clone)]
 pub struct Account {
     /// Number of acknowledged writes that were checked.
@@ -35,9 +36,9 @@ pub struct Account {
     pub reads: u64,
     /// Number of acknowledged writes that are missing.
     pub lost: u64,
-    /// Number of stored values that the writer never wrote, or wrote with different bytes.
+    /// Number of stored messages and items whose bytes match nothing that the writer sent.
     pub phantom: u64,
-    /// Number of values that are duplicated, out of order, or delivered again after their ack.
+    /// Number of messages and items that are duplicated, out of order, or delivered again after their ack.
     pub disordered: u64,
     pub stale_reads: u64,
     told: Vec<String>,
@@ -160,7 +161,7 @@ fn compare_items(book: &Book, acknowledged: &BTreeMap<u64, u64>, account: &mut A
     }
 }
 
-/// Reads the room's complete current log.
+/// Reads all durable messages that the room has stored so far.
 async fn read_log(client: &Client, room: &str) -> Result<Log> {
     let mut stream = client.follow_messages(FollowMessagesRequest { parent: room.into(), after_revision: 0 }).await?;
     let mut log = Log::new();

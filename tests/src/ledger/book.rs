@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use conclave_workload::dice::Dice;
 
-/// Maximum random padding of a body. The shortest body holds only its number, kind and room.
+/// Maximum number of random padding bytes in the body of a write. A body without padding holds only the write's number,
+/// its kind and the room name.
 const MAX_PADDING: usize = 400;
 
 /// Kind of write: a room message or a queue item.
@@ -21,15 +22,15 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Book {
     room: String,
-    /// Highest number submitted so far. Messages and items share one sequence of numbers.
+    /// Number of the last write submitted. Writes are numbered 1, 2, 3, …, whether they are messages or queue items.
     asked: u64,
-    /// The highest number that was acknowledged.
+    /// Highest write number that the cluster has acknowledged.
     acknowledged: u64,
-    /// Revisions of acknowledged messages by number.
+    /// Revision of each acknowledged message, keyed by the message's write number.
     pub messages: BTreeMap<u64, u64>,
     /// Queue position of each acknowledged item, keyed by the item's write number.
     pub items: BTreeMap<u64, u64>,
-    /// Numbers of all items received so far, by queue position.
+    /// Write number of each item received so far, keyed by the item's queue position.
     pub received: BTreeMap<u64, u64>,
     /// Queue positions of items whose ack the cluster has confirmed.
     pub done: BTreeSet<u64>,
@@ -83,13 +84,13 @@ impl Book {
         self.highest_revision
     }
 
-    /// Allocates the next number and returns it with its body.
+    /// Allocates the next write number. Returns the number and the body to send for that write.
     pub fn ask(&mut self, kind: Kind) -> (u64, Bytes) {
         self.asked += 1;
         (self.asked, self.body(kind, self.asked))
     }
 
-    /// Generates the body for a number, deterministically.
+    /// Generates the body of the write with this number. The same arguments always give the same body.
     pub fn body(&self, kind: Kind, number: u64) -> Bytes {
         let mut dice = Dice::new(number);
         let letters = (0..dice.roll(MAX_PADDING)).map(|_| char::from(b'a' + dice.roll(26) as u8));
@@ -97,7 +98,8 @@ impl Book {
         format!("{number} {kind:?} {} {padding}", self.room).into()
     }
 
-    /// Parses the number from a body. Returns `None` if the body differs from the one generated for that number.
+    /// Parses the write number at the start of a body. Returns `None` if the body differs from the body generated for
+    /// that write.
     pub fn number_of(&self, kind: Kind, body: &Bytes) -> Option<u64> {
         let text = std::str::from_utf8(body).ok()?;
         let number = text.split_once(' ')?.0.parse().ok()?;

@@ -1,4 +1,4 @@
-//! Writes to one room with several requests in flight, and opens a new session when the current one is lost.
+//! Writes to one room with several requests in flight. Opens a new session whenever the current session fails.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use tokio::time::Interval;
 use super::book::Kind;
 use super::{SharedBook, lock};
 
-/// Interval between two requests of one writer. Fifty requests per second and room are enough to fill logs and SST
+/// Interval between two requests of one writer. Fifty requests per second in each room are enough to fill logs and SST
 /// files, but do not saturate a two-core machine.
 const PACE: Duration = Duration::from_millis(20);
 /// Maximum number of requests in flight. With several in flight, a fault hits requests at different stages of
 /// processing.
 const IN_FLIGHT: usize = 16;
-/// One in this many requests sends a queue item. The other requests post a message.
+/// Interval, in requests, at which the writer sends a queue item. All other requests post a room message.
 const ITEM_EVERY: u64 = 8;
 /// Delay before another attempt to open a session. Opening fails while the cluster has no quorum.
 const OPEN_AGAIN_AFTER: Duration = Duration::from_millis(100);
@@ -95,7 +95,7 @@ fn note(book: &SharedBook, answer: Answer) -> bool {
     match answer.told {
         Ok(Acknowledgement::Message { revision }) => book.note_message(answer.number, revision),
         Ok(Acknowledgement::Item { place, revision }) => book.note_item(answer.number, place, revision),
-        // Overload is temporary, so the session stays usable.
+        // An overload error rejects only this request, so the writer keeps using the session.
         Err(error) if error.reason == Some(ErrorReason::Overloaded) => book.refused += 1,
         Err(_) => {
             book.unknown += 1;

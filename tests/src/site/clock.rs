@@ -1,13 +1,13 @@
 //! Controls the wall clock of one host through libfaketime, a preloaded library that intercepts clock calls.
 //!
-//! The library reads the offset from a file at every clock call, so the clock can jump while the host runs. Monotonic
-//! clocks are unchanged, because an operator or a time server can only make the wall clock jump.
+//! The library reads the clock's offset from a file at every clock call, so a test can make the clock jump while the
+//! host runs. Monotonic clocks are not faked, because on a real machine only the wall clock can jump.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// The multi-threaded variant, as Debian's package `faketime` installs it.
+/// Path of the multi-threaded libfaketime, as Debian's package `faketime` installs it.
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 
 #[derive(Debug)]
@@ -36,8 +36,8 @@ impl Clock {
 
     /// Sets the offset from the real time, in seconds.
     pub fn set(&self, seconds: i64) -> Result<()> {
-        // Replace the offset file atomically. Otherwise a host could read it while it is empty, and briefly see the
-        // real time.
+        // Replace the offset file atomically with a rename. If the file were overwritten in place, a host could read it
+        // while it is empty and briefly see the real time.
         let next = self.offset.with_extension("next");
         std::fs::write(&next, format!("{seconds:+}\n"))?;
         std::fs::rename(next, &self.offset)?;

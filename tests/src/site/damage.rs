@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use conclave_workload::dice::Dice;
 
-/// A part of a host's store.
+/// A kind of file in a host's RocksDB store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     /// The write-ahead log, which holds the most recent writes.
@@ -20,9 +20,9 @@ pub enum Part {
     Manifest,
     /// The `CURRENT` file, which names the active manifest.
     Current,
-    /// The `SYNCED` file, which records how far the log was synced.
+    /// The `SYNCED` file, which records up to which position the write-ahead log has been synced to disk.
     Synced,
-    /// Staged snapshot files that wait to be ingested.
+    /// Temporary files, such as those of a received Raft snapshot, that RocksDB has not ingested yet.
     Staged,
 }
 
@@ -67,7 +67,8 @@ impl Part {
     }
 }
 
-/// Damages a random file of this part at a random offset. Returns `None` if the part has no non-empty file.
+/// Picks a random store file of the kind `part`, and damages it at a random offset. Returns `None` if there is no
+/// non-empty file of that kind.
 pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
     let files = files(data, part)?;
     if files.is_empty() {
@@ -86,8 +87,8 @@ pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Op
 }
 
 impl Damage {
-    /// Reverts the bit flip if the damaged byte is still in the file, and returns true in that case. The host may have
-    /// the file open. If it has not read the byte yet, it will see the original value.
+    /// Reverts the bit flip if the damaged byte is still in the file. Returns true if it reverted the flip. The host
+    /// may have the file open. A host that has not read the damaged byte yet will see the original value.
     pub fn take_back(&self) -> Result<bool> {
         let Some(flipped) = self.byte else { return Ok(false) };
         let Ok(file) = File::open(&self.file) else { return Ok(false) };
@@ -100,7 +101,7 @@ impl Damage {
     }
 }
 
-/// Returns the non-empty files of this part, with their lengths.
+/// Returns the store's non-empty files of the kind `part`, with their lengths.
 pub fn files(data: &Path, part: Part) -> Result<Vec<(PathBuf, u64)>> {
     let mut files = Vec::new();
     collect(&store(data)?, &mut files)?;

@@ -1,11 +1,12 @@
 //! A host's disk: an ext4 filesystem in an image file.
 //!
-//! A power cut is the filesystem's shutdown ioctl, without a journal flush. No further write reaches the image, and
-//! after a remount only synced data remains. The same ioctl with the process left running simulates a disk that fails
-//! every call with EIO. Perl, which is in Debian's base system, issues the ioctl, because Rust would need unsafe code.
+//! To simulate a power cut, the test calls the filesystem's shutdown ioctl without flushing the journal. After the
+//! shutdown no write reaches the image, so a remount shows only synced data. To simulate a failing disk, the test calls
+//! the same ioctl but leaves the host running. Every disk call of the host then fails with EIO. A Perl script issues
+//! the ioctl, because Rust would need unsafe code and Perl is in Debian's base system.
 //!
-//! A full disk is simulated by a file that reserves all free blocks. The blocks are never written, so filling even the
-//! largest disk takes no time and no space on the machine.
+//! To simulate a full disk, the test creates a file that reserves all free blocks. The blocks are never written, so
+//! filling even the largest disk takes no time and no space on the machine.
 
 use std::ffi::OsStr;
 use std::fs::{File, OpenOptions};
@@ -18,20 +19,23 @@ use rustix::io::Errno;
 
 use super::tools::tool;
 
-/// Perl script that opens all its arguments, then shuts down their filesystems in quick succession. 0x8004587d is the
-/// shutdown ioctl, `_IOR('X', 125, u32)`. Mode 2 shuts down without flushing the journal.
+/// Perl script that shuts down the filesystems mounted at the paths in its arguments. The script opens all paths first,
+/// so that the shutdowns follow each other quickly. 0x8004587d is the shutdown ioctl, `_IOR('X', 125, u32)`. Mode 2
+/// shuts down without flushing the journal.
 const SHUT_DOWN: &str = r#"
     my @files = map { open(my $file, "<", $_) or die "$_: $!\n"; $file } @ARGV;
     for my $file (@files) { my $mode = pack("L", 2); ioctl($file, 0x8004587d, $mode) or die "shutdown: $!\n" }
 "#;
 /// Options for `mkfs.ext4` that make a large disk fast to format and keep its image small: few inodes, a short journal,
-/// and lazily initialised inode tables. No blocks are reserved for root, because the tests run as root.
+/// and lazily initialised inode tables. `-m 0` reserves no blocks for root. The tests run as root and could still write
+/// to reserved blocks on a full disk.
 const FORMAT: &str = "-q -F -m 0 -N 16384 -J size=32 -E lazy_itable_init=1,lazy_journal_init=1,nodiscard";
 /// Mount options of a disk image. `discard` makes the image file shrink when files on the disk are deleted.
 const MOUNT: &str = "loop,discard,noinit_itable";
-/// More bytes than any disk has.
+/// Size that [`Disk::fill`] tries to allocate, which is larger than any test disk.
 const EVERYTHING: u64 = 1 << 40;
-/// Maximum time that a filesystem may stay busy after its last process was reaped.
+/// Time for which `umount` is retried. A filesystem can stay busy briefly after the last process that used it has
+/// exited.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -56,7 +60,8 @@ impl Disk {
         &self.mounted_at
     }
 
-    /// Remounts the disk, which discards unsynced data after a shutdown. No process may be using the disk.
+    /// Unmounts and mounts the disk. If the filesystem was shut down to simulate a fault, only synced data remains. No
+    /// process may be using the disk.
     pub fn mount_again(&self) -> Result<()> {
         self.unmount()?;
         self.mount()
@@ -66,7 +71,7 @@ impl Disk {
     pub fn fill(&self) -> Result<()> {
         let filler = OpenOptions::new().create(true).append(true).open(self.filler())?;
         let length = filler.metadata()?.len();
-        // The file gets all free blocks, and then the call fails with ENOSPC.
+        // Request more space than the disk has. `fallocate` gives the file all free blocks before it fails with ENOSPC.
         match fallocate(&filler, FallocateFlags::empty(), length, EVERYTHING) {
             Err(Errno::NOSPC) => Ok(()),
             Err(error) => Err(error).context("fill the disk"),
@@ -100,14 +105,16 @@ impl Disk {
     }
 }
 
-/// Unmounts the disk. If a process still uses it, it stays mounted until the test's namespace ends.
+/// Unmounts the disk. If a process still uses the disk, the disk stays mounted until the test's mount namespace is
+/// destroyed.
 impl Drop for Disk {
     fn drop(&mut self) {
         let _ = tool("umount", &[&self.mounted_at]);
     }
 }
 
-/// Shuts down the disks' filesystems at once. Data that is not yet on a disk never reaches it.
+/// Shuts down the filesystems of these disks at nearly the same moment, as a power cut would. Data that is still only
+/// in memory is lost.
 pub fn shut_down(disks: &[&Disk]) -> Result<()> {
     ensure!(!disks.is_empty(), "no disk is named");
     let mut arguments = vec!["-e".as_ref(), SHUT_DOWN.as_ref()];

@@ -1,15 +1,15 @@
 //! Runs a test in its own network, mount and PID namespaces.
 //!
-//! Bridges, firewall rules, mounted images and servers then exist only for the test, and are removed no matter how it
-//! ends. When the first process of a PID namespace dies, the kernel kills all others. Mounts and network devices
-//! disappear with the last process.
+//! The test's bridges, firewall rules, mounted images and servers exist only in these namespaces, and are removed no
+//! matter how the test ends. When the first process of a PID namespace dies, the kernel kills all other processes in
+//! the namespace. Mounts and network devices disappear with the last process.
 //!
-//! The test executable starts itself again under `unshare`. It cannot switch namespaces in place: a running process
-//! cannot enter a PID namespace, and moving a single thread needs unsafe code.
+//! The test executable starts a second copy of itself under `unshare`. The running test cannot switch namespaces: a
+//! process cannot enter another PID namespace, and moving a single thread needs unsafe code.
 //!
 //! If privileges or tools are missing, the test prints a notice and counts as skipped. A test that needs no disk
-//! images, virtual network or fake clocks runs directly, without namespaces. Only one test runs at a time in either
-//! case, because two clusters on two cores would distort each other's timings.
+//! images, virtual network or fake clocks runs directly, without namespaces. With or without namespaces, only one test
+//! runs at a time, because two clusters on two cores would distort each other's timings.
 
 use std::io::Write;
 use std::process::{Command, Stdio};
@@ -21,14 +21,14 @@ use anyhow::{Context, Result, anyhow};
 use super::clock;
 use super::tools::{has_tool, run_command_line, tool};
 
-/// Environment variable that is set in the process inside the namespaces.
+/// Environment variable that tells the test executable that it is already running inside the namespaces.
 const INSIDE: &str = "CONCLAVE_ENCLOSED_TEST";
 /// Flags for `unshare`: new network, mount and PID namespaces, which all end when the first process exits.
 const UNSHARE: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 static ALONE: Mutex<()> = Mutex::new(());
 
-/// A machine capability that a test needs in addition to the namespaces.
+/// A system feature that a test needs, in addition to Linux namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     /// Loop devices with ext4 on them, and the ioctl that shuts a filesystem down.
@@ -39,8 +39,8 @@ pub enum Need {
     Clocks,
 }
 
-/// Runs `test` inside the namespaces. `name` is the name of the calling function. Panics if the test fails or times
-/// out.
+/// Runs `test` in new network, mount and PID namespaces. `name` must be the name of the calling test function. Panics
+/// if the test fails or times out.
 pub fn enclosed<F>(name: &str, needs: &[Need], within: Duration, test: impl FnOnce() -> F)
 where
     F: Future<Output = Result<()>>,
@@ -62,9 +62,9 @@ where
 }
 
 /// Prepares the new namespaces:
-/// - Mounts a private /run, which holds the names of network namespaces.
-/// - Mounts a private /dev/shm. libfaketime names its files there by process id, and the same ids recur in every PID
-///   namespace.
+/// - Mounts a private /run, where `ip netns` registers network namespaces.
+/// - Mounts a private /dev/shm. libfaketime creates files there that are named by process id. Process ids repeat across
+///   PID namespaces, so the files would collide in a shared /dev/shm.
 /// - Brings up loopback, which is down in a new network namespace.
 fn prepare_inside() -> Result<()> {
     run_command_line("mount -t tmpfs tmpfs /run")?;
@@ -81,8 +81,7 @@ fn rerun_test_in_namespaces(name: &str) -> Result<()> {
     let executable = std::env::current_exe()?;
     let mut command = Command::new("unshare");
     command.args(UNSHARE).arg(executable).args(["--exact", name, "--nocapture", "--test-threads", "1"]);
-    // Capture the child's stdout. Otherwise both processes would print a test result line, and the test would be
-    // counted twice.
+    // Capture the child's stdout. If the child printed its own test result line, the test would be counted twice.
     command.env(INSIDE, name).stdin(Stdio::null()).stdout(Stdio::piped());
     let output = command.spawn()?.wait_with_output()?;
     if output.status.success() && String::from_utf8_lossy(&output.stdout).contains(" 1 passed") {

@@ -1,14 +1,15 @@
-//! A virtual network: each host has its own namespace, connected by a veth pair to a bridge in the test's namespace.
+//! A virtual network: each host has its own network namespace, connected by a veth pair to a bridge in the test's
+//! namespace.
 //!
-//! The gateway and the clients are in the test's namespace, so a host can be cut off from its peers, from the gateway,
-//! or from both, also in only one direction. A partition is a firewall rule that silently drops packets, as a broken
-//! network does. Connections stay open until they time out.
+//! The gateway and the clients run in the test's namespace. A test can cut a host off from the other hosts, from the
+//! gateway, or from both. A test can also block only one direction. A partition is a firewall rule that silently drops
+//! packets, as a broken network does. Connections stay open until they time out.
 
 use anyhow::{Context, Result, ensure};
 
 use super::tools::run_command_line;
 
-/// Address of the test's namespace on the bridge. The gateway listens on it.
+/// IP address of the bridge in the test's network namespace. The gateway listens on this address.
 pub const EDGE: &str = "10.77.0.254";
 const PORT: u16 = 7100;
 
@@ -40,8 +41,9 @@ impl Network {
         format!("{}:{PORT}", ip(index))
     }
 
-    /// Returns the command prefix that runs a program in a host's network namespace. It does not use `ip netns exec`,
-    /// which copies all mounts. Those copies would keep the disks of other hosts from being unmounted.
+    /// Returns the command prefix that runs a program in a host's network namespace. The prefix uses `nsenter`, because
+    /// `ip netns exec` gives the program a copy of every mount. A copied mount would prevent the test from unmounting
+    /// another host's disk.
     pub fn inside(&self, index: usize) -> Vec<String> {
         vec!["nsenter".to_owned(), format!("--net=/run/netns/{}", namespace(index)), "--".to_owned()]
     }

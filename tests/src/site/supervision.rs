@@ -12,8 +12,8 @@ use crate::cluster::Cluster;
 
 /// Delay between a host's exit and its restart.
 const START_AGAIN_AFTER: Duration = Duration::from_millis(500);
-/// Maximum number of host exits before the supervisor gives up. For comparison, a host whose disk is full for ten
-/// seconds exits twenty times.
+/// Maximum total number of host exits. If hosts exit more often, the test fails. For comparison, a host whose disk is
+/// full for ten seconds exits twenty times.
 const MAX_ENDINGS: usize = 2_000;
 
 /// A host exit that the test did not request.
@@ -37,7 +37,8 @@ impl Supervisor {
         Supervisor { endings: Vec::new(), waiting: vec![None; hosts] }
     }
 
-    /// Records new exits and restarts the hosts whose delay is over. Hosts that a test has stopped are left alone.
+    /// Records the hosts that have exited since the last call, and restarts each host whose restart delay has passed.
+    /// Does not restart hosts that the test stopped on purpose.
     pub fn look(&mut self, cluster: &mut Cluster) -> Result<Vec<HostExit>> {
         let now = Instant::now();
         let mut noticed = Vec::new();
@@ -48,7 +49,7 @@ impl Supervisor {
             }
             if self.waiting[host].is_some_and(|from| from <= now) {
                 self.waiting[host] = None;
-                // The test may have started the host in the meantime.
+                // The test itself may have restarted the host during the restart delay.
                 if !cluster.is_host_running(host) {
                     cluster.start_host(host)?;
                 }
@@ -59,8 +60,8 @@ impl Supervisor {
         Ok(noticed)
     }
 
-    /// Cancels a host's pending restart, because the test now starts and stops the host itself. If the host later exits
-    /// by itself, the supervisor restarts it again.
+    /// Cancels a host's pending automatic restart. Called when the test starts or kills the host on purpose. If the
+    /// host later exits by itself, the supervisor restarts it as usual.
     pub fn leave(&mut self, host: usize) {
         self.waiting[host] = None;
     }
