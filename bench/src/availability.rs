@@ -1,8 +1,8 @@
-//! Measures how long writes pause when a leader is killed, and when it transfers leadership.
+//! Measures how long writes pause when a leader is killed, and when a leader transfers its leadership.
 //!
-//! Each room has a writer with one durable send in flight. A round measures, per room, the longest gap between two
-//! acknowledgements around the event. This is the pause that users see: it includes the election, the gateway's
-//! discovery of the new leader, and the resend.
+//! Each room has a writer with one durable send in flight. For each room, a round measures the longest gap between two
+//! acknowledgements around the kill or transfer. This gap is the pause that users see. It includes the election, the
+//! gateway's discovery of the new leader, and the resend of the write.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,7 @@ use crate::bench::{Bench, HOSTS, SHARDS};
 use crate::load::{LONGEST_US, request};
 use crate::report::{Row, Target};
 
-/// Number of rooms written to. Nearly all of them hash to different shards.
+/// Number of rooms that the benchmark writes to. Nearly all of these rooms are on different shards.
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
 const TRANSFERS: usize = 12;
@@ -28,7 +28,8 @@ const TRANSFERS: usize = 12;
 const BEFORE: u64 = 50;
 const AFTER: u64 = 50;
 const QUEUE: &str = "items";
-/// Time limit for a round. If it is exceeded, a room has not recovered.
+/// Time limit for a round. A round exceeds the limit only if writes to a room did not resume after the host was killed
+/// or stopped.
 const ROUND_WITHIN: Duration = Duration::from_secs(60);
 
 const KILL_MEDIAN_MS: f64 = 2_000.0;
@@ -80,7 +81,7 @@ async fn rounds(bench: &mut Bench, count: usize, event: Event) -> Result<Histogr
     Ok(pauses)
 }
 
-/// Kills or stops one host and returns the longest write pause of each room that it led.
+/// Kills or stops one host. Returns the longest write pause for each room whose leader was on that host.
 async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Duration>> {
     let mut writers = Vec::new();
     for room in 0..ROOMS {
@@ -136,7 +137,7 @@ impl Writer {
         self.progress.lock().clone()
     }
 
-    /// Resets the measurement. The first gap recorded is from now to the next acknowledgement.
+    /// Forgets the gaps between acknowledgements that were measured so far. The next gap is measured from now.
     fn reset(&self) {
         *self.progress.lock() = Arc::new(Progress::begin());
     }

@@ -33,7 +33,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Returns the window of a round that begins after the warm-up.
+    /// Returns the measurement period of a round that starts now. The period begins when the warm-up ends.
     pub fn after_warm_up() -> Result<Span> {
         let from = Instant::now() + WARM_UP;
         Ok(Span { from, until: from + round()? })

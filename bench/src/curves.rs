@@ -21,8 +21,8 @@ use crate::report::Row;
 use crate::usage::{Usage, resident_mib};
 
 const RATES_PER_SECOND: [u32; 9] = [500, 1_000, 2_000, 5_000, 10_000, 15_000, 20_000, 30_000, 40_000];
-/// Median latency above which the machine counts as overloaded. Under overload the backlog keeps growing, so the
-/// latency depends only on how long the load runs.
+/// Median latency above which the machine counts as overloaded. Under overload, requests queue up without limit. The
+/// measured latency would then only reflect how long the benchmark ran.
 const OVERLOADED_MS: f64 = 50.0;
 const LISTENERS: [usize; 6] = [1, 3, 10, 30, 100, 300];
 const DOCUMENTS: [usize; 4] = [10, 100, 300, 1_000];
@@ -35,8 +35,8 @@ const SETTLE: Duration = Duration::from_secs(3);
 const WATCHED: Duration = Duration::from_secs(5);
 
 pub async fn run(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
-    // Measure the memory of the idle cluster before the load tests. The allocator keeps memory after a load has ended,
-    // which would inflate the idle figures.
+    // Measure the idle cluster's memory before the load tests. The allocator does not release memory when a load ends,
+    // so measuring afterwards would give figures that are too high.
     let (mut rows, mut plots) = rooms(bench).await?;
     let (more, both) = documents(bench).await?;
     rows.extend(more);
@@ -153,7 +153,7 @@ impl<'a> IdleCost<'a> {
         let config = format!("{}={count}", self.what);
         let hosts = processes.iter().filter(|(name, _)| name.starts_with("host")).count() as f64;
         for role in ["gateway", "host"] {
-            // Report the average of the hosts. They have equal shares of the work, because each leads a third of the
+            // Report the average over the hosts. The average is representative, because each host leads a third of the
             // shards.
             let among = if role == "host" { hosts } else { 1.0 };
             let (mut mib, mut percent) = (0.0, 0.0);

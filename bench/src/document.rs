@@ -1,4 +1,5 @@
-//! Document benchmarks: replay of a paper's recorded editing trace, and update latency between two clients.
+//! Document benchmarks. One replays the recorded edits with which an author wrote an academic paper. The other measures
+//! update latency between two clients.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -37,7 +38,7 @@ const ECHO: &str = "document update to another client";
 const ECHO_PER_SECOND: u32 = 200;
 const ECHO_P50_MS: f64 = 5.0;
 
-/// Returns the editing trace as the Yjs updates that an editor would have pushed.
+/// Loads the recorded editing trace, and converts it to the Yjs updates that an editor would have sent.
 pub fn updates() -> Result<Arc<Vec<Bytes>>> {
     let trace = trace::load(TRACE, STAND_IN_EDITS)?;
     let mut replica = Replica::new(YjsClient(1));
@@ -45,7 +46,8 @@ pub fn updates() -> Result<Arc<Vec<Bytes>>> {
     Ok(Arc::new(updates.collect::<Result<_>>()?))
 }
 
-/// Replays the whole trace with 1,000 updates in flight: without a reader, then until one reader has the last update.
+/// Measures how fast one client can replay the editing trace, with 1,000 updates in flight. The first measurement has
+/// no reader. The second has one reader, and ends when that reader has received the last update.
 pub async fn paper(bench: &Bench) -> Result<Vec<Row>> {
     let updates = updates()?;
     let mut rows = Vec::new();
@@ -106,7 +108,8 @@ async fn push_trace_updates(author: &Session, document: &str, updates: &[Bytes],
     Ok(tally)
 }
 
-/// Waits for the oldest reply, then records all further replies that are already available.
+/// Waits for the reply to the oldest update in flight and records its latency. Also records the later replies that have
+/// already arrived.
 async fn settle(flying: &mut VecDeque<Pushing>, tally: &mut Tally) -> Result<()> {
     let Some((begun, oldest)) = flying.pop_front() else { return Ok(()) };
     oldest.await?;
@@ -133,8 +136,8 @@ async fn count(mut subscription: Subscription, wanted: usize) -> Result<()> {
     Ok(())
 }
 
-/// Measures update latency between two clients. One pushes at a fixed rate; latency runs from the scheduled time of a
-/// push to its arrival at the other.
+/// Measures update latency between two clients. The writer sends updates at a fixed rate. Latency is the time from an
+/// update's scheduled send time to its arrival at the reader.
 pub async fn echo(bench: &Bench) -> Result<Vec<Row>> {
     let mut rounds = Vec::with_capacity(ROUNDS);
     for index in 0..ROUNDS {
@@ -190,7 +193,7 @@ fn pace(author: Session, document: &str, due: &mpsc::Sender<Instant>, until: Ins
         wait_until(at);
         let update = edit(&mut replica, &[trace::Patch(sent as usize, 0, "x".into())])?;
         let request = PushUpdateRequest { name: document.to_owned(), update, ..Default::default() };
-        // The reply is not needed: the reader observes the update.
+        // Do not wait for the reply: latency is measured when the update reaches the reader.
         drop(author.push_update(request));
         due.try_send(at).map_err(|_| anyhow::anyhow!("the cluster does not keep up"))?;
         sent += 1;

@@ -53,7 +53,8 @@ impl Lane {
         })
     }
 
-    /// Returns the number of sends in flight: enough to saturate, but few enough for listeners to keep up.
+    /// Returns the number of sends to keep in flight. The number is high enough to saturate the cluster, and low enough
+    /// for the listeners to keep up.
     fn window(self) -> usize {
         match self {
             Lane::Ephemeral => 256,
@@ -120,7 +121,7 @@ async fn listen(mut subscription: Subscription, tally: Tally) -> Result<u64> {
     Ok(dropped)
 }
 
-/// Keeps a full window of sends in flight until the round is over.
+/// Keeps `lane.window()` message sends in flight until the round is over.
 async fn send(sender: Session, room: String, lane: Lane, mut tally: Tally) -> Result<Tally> {
     let body = Bytes::from_static(&[0x5a; ITEM_BYTES]);
     let message = NewMessage { r#type: "tick".into(), body, ..Default::default() };

@@ -27,7 +27,7 @@ pub struct Counters {
     pub families: BTreeMap<String, Family>,
     /// Last applied log index of each shard on the host.
     pub applied: BTreeMap<u32, Option<u64>>,
-    /// Entry counts of the Raft log of each shard on the host.
+    /// Number of appended and retained Raft log entries, for each shard on the host.
     pub logs: BTreeMap<u32, Log>,
     /// Current Raft term of each shard on the host.
     pub terms: BTreeMap<u32, u64>,

@@ -10,7 +10,7 @@ use crate::report::{Row, Target};
 use crate::usage::{MachineUsage, Usage, resident_mib};
 
 const WORK: &str = "idle";
-/// Wait for the new cluster's initial elections to finish.
+/// Time to wait for the new cluster's initial elections to finish.
 const SETTLE: Duration = Duration::from_secs(5);
 const WATCHED: Duration = Duration::from_secs(10);
 const CORE_PERCENT: f64 = 10.0;

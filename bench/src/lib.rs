@@ -1,8 +1,10 @@
 //! Shared code of the benchmarks: the cluster under test, workloads, resource readings, and result rows.
 //!
-//! Two programs use it: `conclave-bench` measures Conclave alone, and `bench/compare` compares it with other systems.
-//! Start with [`send`]. [`probe`] takes the readings around each run, [`report`] defines result rows, and [`ratio`]
-//! compares two systems.
+//! Two programs use this library. `conclave-bench` measures Conclave alone, and `bench/compare` compares Conclave with
+//! other systems.
+//!
+//! Start reading at [`send`]. [`probe`] reads resource usage before and after each round, [`report`] defines result
+//! rows, and [`ratio`] compares two systems.
 
 pub mod availability;
 pub mod bench;

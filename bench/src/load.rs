@@ -19,7 +19,7 @@ pub const ITEM_BYTES: usize = 128;
 /// Upper bound of the latency histograms, which have microsecond resolution and three significant digits.
 pub const LONGEST_US: u64 = 60_000_000;
 
-/// Shared count of operations completed by all sessions, including the warm-up.
+/// Shared count of the operations that all sessions have completed, including operations during the warm-up.
 pub type Progress = Arc<AtomicU64>;
 
 /// Operation count and latencies of one session in a round.
@@ -67,14 +67,14 @@ impl Tally {
 /// The content of item bodies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Payload {
-    /// One repeated byte. The benchmarks that measure Conclave alone have always used this payload.
+    /// Every body repeats a single byte. The benchmarks that measure Conclave alone have always used this payload.
     Same,
-    /// Incompressible bytes. Used for comparisons with other systems and for sizes on disk, because Conclave's SST
-    /// files are compressed.
+    /// Random bytes, used to compare Conclave with other systems and to measure sizes on disk. Conclave compresses its
+    /// SST files, so a compressible payload would distort these results.
     Incompressible,
 }
 
-/// A source of item bodies.
+/// A generator of payloads for queue items.
 #[derive(Debug, Clone)]
 pub struct Bodies {
     bytes: Bytes,
@@ -83,10 +83,12 @@ pub struct Bodies {
 }
 
 impl Bodies {
-    /// Size of the pool of random bytes that bodies are cut from. It exceeds the block and window sizes of the
-    /// compressors in use, so they never see a body twice.
+    /// Size of the pool of random bytes from which item bodies are sliced. The pool is larger than the blocks and
+    /// windows of the compression algorithms in use. A repeated body is therefore too far from its earlier copy to be
+    /// compressed.
     const RANDOM_POOL_BYTES: usize = 1 << 20;
-    /// Minimum number of distinct bodies in the pool, which matters for large items.
+    /// Minimum number of distinct bodies in the pool. For large items, the pool grows beyond `RANDOM_POOL_BYTES` to
+    /// hold this many.
     const MIN_POOL_ITEMS: usize = 64;
 
     pub fn of(payload: Payload) -> Bodies {
@@ -98,7 +100,7 @@ impl Bodies {
 
     /// Returns a source of incompressible bodies. `item_bytes` must be a multiple of 8.
     pub fn incompressible(item_bytes: usize) -> Bodies {
-        /// Gives each client different random bytes.
+        /// Seed counter, so that each client gets different random bytes.
         static SEED: AtomicU64 = AtomicU64::new(0);
         let items = (Self::RANDOM_POOL_BYTES / item_bytes).max(Self::MIN_POOL_ITEMS);
         let bytes = incompressible_bytes(SEED.fetch_add(1, Ordering::Relaxed), items * item_bytes);
@@ -145,7 +147,7 @@ pub trait Sender: Send {
     fn send(&mut self) -> impl Future<Output = Result<Self::Sent>> + Send;
 }
 
-/// Sends items over a session.
+/// A load source that sends queue items over one session.
 pub struct Items {
     pub session: Session,
     request: SendItemsRequest,
@@ -167,7 +169,7 @@ impl Sender for Items {
     }
 }
 
-/// Keeps `window` sends in flight until the round is over, then waits for the last.
+/// Keeps `window` sends in flight until the round is over, then waits for the remaining replies.
 pub async fn closed(sender: &mut impl Sender, window: usize, mut tally: Tally) -> Result<Tally> {
     let until = tally.span.until;
     let mut flying = VecDeque::with_capacity(window);
@@ -185,7 +187,8 @@ pub async fn closed(sender: &mut impl Sender, window: usize, mut tally: Tally) -
     Ok(tally)
 }
 
-/// Waits for the oldest acknowledgement, then records all further ones that are available. They arrive in order.
+/// Waits for the acknowledgement of the oldest send in flight and records its latency. Also records the later
+/// acknowledgements that have already arrived. Acknowledgements arrive in the order of the sends.
 async fn settle<S>(flying: &mut VecDeque<(Instant, S)>, tally: &mut Tally) -> Result<()>
 where
     S: Future<Output = Result<()>> + Unpin,

@@ -1,7 +1,8 @@
-//! Open-loop load: durable sends at a fixed rate, without waiting for replies. Latency counts from the scheduled send
-//! time.
+//! Open-loop load: sends queue items at a fixed rate, without waiting for replies. Latency counts from the scheduled
+//! send time.
 //!
-//! A separate thread does the timing, because the runtime timer's 1 ms resolution would dominate the measured latency.
+//! A separate thread schedules the sends. Tokio's timer has a resolution of only 1 ms, and its error would dominate the
+//! measured latency.
 
 use std::sync::Arc;
 use std::thread;
@@ -23,8 +24,8 @@ const RATES_PER_SECOND: [u32; 2] = [5_000, 10_000];
 const SESSIONS: usize = 4;
 /// Maximum unanswered sends per session. Exceeding it means that the cluster cannot sustain the rate.
 const MAX_BEHIND: usize = 16_000;
-/// Shortest sleep of the thread that schedules sends. Waking it more often would use more CPU than the sends
-/// themselves.
+/// Shortest sleep of the thread that schedules sends. With shorter sleeps, waking the thread would use more CPU than
+/// the sends themselves.
 const SHORTEST_WAIT: Duration = Duration::from_micros(100);
 
 type Due = (Instant, Reply<SendItemsResponse>);
@@ -53,7 +54,8 @@ async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     let tasks: Vec<_> = replies.into_iter().map(|replies| tokio::spawn(collect(replies, tally.clone()))).collect();
     let (request, until) = (request(room, "items", 1), tally.span.until);
     let pacer = thread::Builder::new().name("pacer".into());
-    // Keep a reference here too, because dropping a session cancels its pending replies.
+    // Give the pacing thread clones, so that the sessions outlive that thread. Dropping a session would cancel its
+    // pending replies.
     let paced = sessions.clone();
     #[expect(clippy::disallowed_methods, reason = "a runtime that is busy would send late, and hide it")]
     let pacer = pacer.spawn(move || pace(&paced, &dues, &request, rate, until))?;
@@ -66,7 +68,7 @@ async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Sends on schedule, round-robin over the sessions, until the round is over.
+/// Sends `rate` requests per second until the round is over, using the sessions in turn.
 fn pace(
     sessions: &[Arc<Session>],
     dues: &[mpsc::Sender<Due>],
@@ -97,7 +99,8 @@ async fn collect(mut replies: mpsc::Receiver<Due>, mut tally: Tally) -> Result<T
     Ok(tally)
 }
 
-/// Waits until `due`, for at least `SHORTEST_WAIT`. Returns at once if `due` has passed.
+/// Sleeps until `due`, but never for less than `SHORTEST_WAIT`, so it may wake late. Does not sleep at all if `due` has
+/// passed.
 pub fn sleep_coarsely_until(due: Instant) {
     let early = due.saturating_duration_since(Instant::now());
     if !early.is_zero() {

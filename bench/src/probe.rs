@@ -1,7 +1,8 @@
 //! Measures resource usage during a round: CPU time and bytes written per process, storage counters, and CPU use by
 //! unrelated processes.
 //!
-//! For a system without [`HostStatus`], the list of hosts is empty and only kernel counters are read.
+//! Systems other than Conclave have no [`HostStatus`]. For these systems the list of hosts is empty, and only kernel
+//! counters are read.
 
 use anyhow::Result;
 use hdrhistogram::Histogram;
@@ -34,7 +35,7 @@ pub struct Used {
     pub operations: u64,
     /// CPU seconds per process.
     pub cpu: Vec<(String, f64)>,
-    /// Bytes written to files by process.
+    /// Number of bytes that each process wrote to files.
     pub written: Vec<(String, u64)>,
     /// Number of flush requests on all disks of the machine.
     pub flushes: Option<u64>,
@@ -160,7 +161,8 @@ impl Round {
         rows
     }
 
-    /// Builds rows with the disk cost per operation. Uses kernel counters, so it works for every system.
+    /// Builds result rows with the bytes written and the disk flushes per operation. The numbers come from the kernel,
+    /// so they are also available for systems other than Conclave.
     pub fn disk_costs(&self, work: &str, config: &str) -> Vec<Row> {
         let per_operation = |value: u64| self.per_operation(value as f64);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
@@ -210,12 +212,13 @@ impl Round {
 /// Upper limits for the cost of one operation. A cost without a limit is only reported.
 #[derive(Debug, Default)]
 pub struct Budget {
-    /// CPU microseconds per process, keyed by a prefix of the process name.
+    /// Limits on the CPU microseconds per operation. Each limit applies to the processes whose name starts with the
+    /// given prefix.
     pub cpu_us: &'static [(&'static str, f64)],
     pub all_cpu_us: Option<f64>,
-    /// Fsyncs on all hosts together.
+    /// Limit on the number of fsyncs per operation, summed over all hosts.
     pub fsyncs: Option<f64>,
-    /// Puts and deletes in the leader's store.
+    /// Limit on the number of RocksDB puts and deletes on the leader per operation.
     pub operations: Option<f64>,
 }
 

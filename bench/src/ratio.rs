@@ -1,7 +1,7 @@
-//! Compares two systems: each round gives one ratio, and the median ratio is reported.
+//! Compares two systems: each round gives one ratio of their results, and the median ratio is reported.
 //!
-//! The systems are measured alternately, so a temporary disturbance of the machine affects both and barely changes
-//! their ratio.
+//! The systems are measured alternately. A temporary slowdown of the machine therefore affects both systems, and barely
+//! changes their ratio.
 
 /// The ratios of `ours` to `theirs`, round by round.
 #[derive(Debug, Clone)]

@@ -21,7 +21,7 @@ pub const CONSUMERS: usize = 4;
 pub const BATCH: usize = 128;
 /// A round ends when this many items are acknowledged.
 pub const ITEMS: usize = 400 * BATCH;
-/// Number of acks that a consumer may have in flight while it continues to receive.
+/// Number of ack requests that a consumer may have in flight while it continues to receive items.
 const ACKS_IN_FLIGHT: usize = 1;
 pub const LONGEST_ROUND: Duration = Duration::from_secs(60);
 
@@ -68,7 +68,7 @@ pub async fn round(bench: &Bench, queue: &str, payload: Payload) -> Result<Round
 
 /// Sends `items` items in batches.
 pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payload: Payload) -> Result<()> {
-    /// Maximum batches in flight. More would exceed a session's limit for unacknowledged bytes.
+    /// Maximum number of batches in flight. More batches would exceed a session's limit on unacknowledged bytes.
     const IN_FLIGHT: usize = 32;
     let mut flying: VecDeque<Reply<SendItemsResponse>> = VecDeque::with_capacity(IN_FLIGHT);
     let mut bodies = Bodies::of(payload);
@@ -92,8 +92,8 @@ pub async fn fill(sender: Session, room: &str, queue: &str, items: usize, payloa
     Ok(())
 }
 
-/// Receives and acknowledges until all consumers together have acked `items` items, or the round times out. Items in
-/// flight may take the total above `items`.
+/// Receives and acknowledges items until all consumers together have acked `items` items, or the round times out. The
+/// final total can exceed `items`, because each consumer still acks the items that it has already received.
 pub async fn consume(session: Session, parent: String, items: usize, mut tally: Tally) -> Result<Tally> {
     let receive = ReceiveItemsRequest {
         parent: parent.clone(),

@@ -28,7 +28,8 @@ pub struct Row {
     pub p99_ms: Option<f64>,
     pub machine: String,
     pub commit: String,
-    /// Target for the value. Not saved with the result, because targets change over time.
+    /// Target that the measured value should meet. The target is not saved in the result file, because targets change
+    /// over time.
     #[serde(skip)]
     pub target: Option<Target>,
 }

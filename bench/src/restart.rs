@@ -1,4 +1,5 @@
-//! Measures how long a host with 1 GiB of state takes from process start until all its shards have caught up.
+//! Measures the restart time of a host with 1 GiB of data, from process start until all its shard replicas have caught
+//! up.
 
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,8 @@ const STATE_BYTES: u64 = 1 << 30;
 const ITEM_BYTES: usize = 128 << 10;
 /// Rooms that the state is spread over.
 const ROOMS: usize = 16;
-/// Sends in flight per room. Together they must stay below a session's limit of 1 MiB of unacknowledged data.
+/// Number of sends in flight per room. Their total size must stay below a session's limit of 1 MiB of unacknowledged
+/// data.
 const WINDOW: usize = 6;
 const ROUNDS: usize = 3;
 const READY_WITHIN: Duration = Duration::from_secs(120);
@@ -56,7 +58,7 @@ pub async fn run(bench: &mut Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Sends one room's share of the state, as incompressible items.
+/// Fills one room with incompressible items, up to that room's share of `STATE_BYTES`.
 async fn fill(session: Session, room: u64) -> Result<()> {
     let mut flying = FuturesOrdered::new();
     let items = STATE_BYTES / ROOMS as u64 / ITEM_BYTES as u64;

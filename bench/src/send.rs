@@ -10,7 +10,8 @@ use crate::report::{Row, Target};
 pub const WORK: &str = "durable send 128B";
 const QUEUE: &str = "items";
 
-/// Targets for the cost of one send. A cluster that meets them can handle 70,000 sends per second on two cores.
+/// Targets for the cost of one send. A cluster that meets these targets can handle 70,000 sends per second on two
+/// cores.
 const BUDGET: Budget = Budget {
     cpu_us: &[("generator", 4.0), ("gateway", 4.0), ("leader", 10.0), ("follower", 4.0)],
     all_cpu_us: Some(28.0),
@@ -18,11 +19,12 @@ const BUDGET: Budget = Budget {
     operations: Some(3.0),
 };
 
-/// Target for the send rate. It was set for Conclave's first build, with all processes sharing two cores.
+/// Target for the send rate. The target dates from Conclave's first build, and assumes that all processes share two
+/// cores.
 const FLOOR_PER_SECOND: f64 = 15_000.0;
 const ONE_P50_MS: f64 = 3.0;
 
-/// Measures sends with one session and with four, each with 256 sends in flight.
+/// Measures the send rate with one session, and again with four sessions. Each session keeps 256 sends in flight.
 pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (sessions, config, floor) in [(1, "window=256,128B", None), (4, "window=1024,128B", Some(FLOOR_PER_SECOND))] {

@@ -1,11 +1,12 @@
 //! Cleans up a benchmark run on SIGINT or SIGTERM.
 //!
-//! A run's processes and folders are removed on drop, which the default signal action would skip.
+//! `Drop` implementations stop the benchmark's processes and remove its folders. The default signal action would end
+//! this program without running them.
 
 use anyhow::{Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Runs `run` to completion. On SIGINT or SIGTERM, drops it and returns an error.
+/// Awaits the future `run`. If SIGINT or SIGTERM arrives first, drops the future and returns an error.
 pub async fn unless_stopped(run: impl Future<Output = Result<()>>) -> Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {

@@ -8,8 +8,8 @@ use anyhow::{Context, Result};
 
 use crate::report::Row;
 
-/// Names and titles of the benchmarks in the summary, in order. Benchmarks that are part of `all`, such as `send`, have
-/// no entry of their own.
+/// Names and titles of the benchmarks in the summary, in order. The entry `all` covers the small benchmarks, such as
+/// `send`, that `cargo xtask bench all` runs together.
 const RUNS: [(&str, &str); 11] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
@@ -56,7 +56,8 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// True if the file is a plot to show for benchmark `run`. Plots of single sustained workloads are left out.
+/// True if the file `name` is a plot that the summary shows for the benchmark `run`. False for the plot of an
+/// individual sustained workload.
 fn is_plot_of(name: &str, run: &str) -> bool {
     match run {
         "curves" => name.ends_with(".svg") && !name.starts_with("sustained"),
@@ -65,8 +66,8 @@ fn is_plot_of(name: &str, run: &str) -> bool {
     }
 }
 
-/// Formats a table with one line per workload and system. Rows named `work: figure` are folded into one cell of that
-/// line.
+/// Formats a table with one line per workload and system. Extra measurements, such as the row `send: CPU leader`, share
+/// one cell in the line of their workload (`send`).
 fn table(rows: &[Row]) -> Result<String> {
     let mut table = String::from("| work | config | system | value | p50 ms | p99 ms | | conditions |\n");
     table.push_str("|---|---|---|---:|---:|---:|---|---|\n");

@@ -1,8 +1,11 @@
-//! Sustained load: eight clients in eight rooms, each with one batch in flight, for several minutes.
+//! Measures sustained load: eight clients send to eight rooms for several minutes, each with one batch in flight.
 //!
-//! Each workload gets a new cluster. For a third of the time the clients send as fast as they can. They then send at
-//! 70% of that rate, and latency is checked against targets. Start with [`work`], which defines the workloads, and
-//! [`phase`], which sends them; the comparison with NATS uses both.
+//! Each workload gets a new cluster and has two phases. For the first third of the time, the clients send as fast as
+//! they can. In the second phase they send at 70% of the rate that they reached, and latency is checked against
+//! targets.
+//!
+//! Start reading at [`work`], which defines the workloads, and [`phase`], which sends the batches. The comparison with
+//! NATS uses both modules.
 
 pub mod calls;
 mod cluster;
@@ -49,8 +52,8 @@ pub struct PhaseResult {
     readings: Readings,
     /// Share of the machine's CPU that unrelated processes used.
     others: f64,
-    /// Largest share of CPU time that the hypervisor gave to other machines (steal time) in any interval. It delays
-    /// calls through no fault of the cluster.
+    /// Largest steal time in any reporting interval, as a share of all CPU time. Steal time is CPU time that the
+    /// hypervisor gave to other virtual machines. It delays calls through no fault of the cluster.
     most_stolen: f64,
 }
 
@@ -111,7 +114,8 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Runs one phase. Without consumers, the phase ends once `backlog` bytes have been sent.
+    /// Runs one phase of the workload. If the workload has no consumers, the phase ends once `backlog` bytes have been
+    /// sent.
     async fn phase(
         &self,
         clients: Vec<Sender>,
@@ -134,8 +138,8 @@ impl Load<'_> {
             let earlier = machine;
             machine = MachineUsage::read().unwrap_or(earlier);
             let stolen = machine.stolen_since(&earlier);
-            // Ignore the steal time of a final interval shorter than a second. The kernel counts CPU time in 10 ms
-            // ticks, which is too coarse for it.
+            // Ignore the steal time of a final interval that is shorter than a second. The kernel counts CPU time in 10
+            // ms ticks, which is too imprecise for so short an interval.
             if interval.seconds >= 1.0 {
                 most_stolen = most_stolen.max(stolen);
             }

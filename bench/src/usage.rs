@@ -12,7 +12,8 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// CPU seconds a process has used so far, user and system.
 pub fn cpu_seconds(pid: u32) -> Result<f64> {
     let stat = fs::read_to_string(format!("/proc/{pid}/stat"))?;
-    // The command name is in parentheses and may contain anything, so count the fields after it.
+    // The second field of `/proc/<pid>/stat` is the command name in parentheses, which may contain spaces. Count the
+    // fields from the last closing parenthesis.
     let behind = stat.rsplit_once(')').context("stat has no command name")?.1;
     let fields: Vec<&str> = behind.split_whitespace().collect();
     let ticks: f64 = fields[11].parse::<f64>()? + fields[12].parse::<f64>()?;
@@ -45,10 +46,10 @@ impl Usage {
     }
 }
 
-/// Bytes that several processes wrote to files, to be compared with a later reading.
+/// A reading of how many bytes each of several processes has written to files. Compare it with a later reading.
 ///
-/// The kernel counts every page that a process dirties in full, however little of it changed. That is the amount
-/// written to disk, unless the file is deleted first.
+/// The kernel counts a whole page even if the process changed only one byte of it. The count equals the amount written
+/// to disk, unless a file is deleted before its pages are written back.
 #[derive(Debug, Clone)]
 pub struct Written {
     bytes: Vec<(String, u32, u64)>,
@@ -88,7 +89,7 @@ pub fn disk_flushes() -> Result<Option<u64>> {
 #[derive(Debug, Clone, Copy)]
 pub struct MachineUsage {
     busy_seconds: f64,
-    /// Part of the busy time in which the hypervisor ran other machines.
+    /// Steal time: the part of `busy_seconds` in which the hypervisor ran other virtual machines.
     stolen_seconds: f64,
     all_seconds: f64,
 }
@@ -97,8 +98,8 @@ impl MachineUsage {
     pub fn read() -> Result<MachineUsage> {
         let stat = fs::read_to_string("/proc/stat")?;
         let cpu = stat.lines().find_map(|line| line.strip_prefix("cpu ")).context("no line of all processors")?;
-        // Fields: user, nice, system, idle, iowait, irq, softirq, steal. The guest fields after them are included in
-        // user.
+        // The fields of the `cpu` line are user, nice, system, idle, iowait, irq, softirq and steal. The two guest
+        // fields that follow are skipped, because the earlier fields already include guest time.
         let ticks: Vec<f64> = cpu.split_whitespace().take(8).map(str::parse).collect::<Result<_, _>>()?;
         let all_seconds = ticks.iter().sum::<f64>() / TICKS_PER_SECOND;
         let unused_seconds = (ticks[3] + ticks[4]) / TICKS_PER_SECOND;
@@ -106,7 +107,8 @@ impl MachineUsage {
         Ok(MachineUsage { busy_seconds: all_seconds - unused_seconds, stolen_seconds, all_seconds })
     }
 
-    /// Returns the share of the machine that the hypervisor took since an earlier reading, from 0 to 1.
+    /// Returns the share of CPU time, from 0 to 1, that the hypervisor gave to other virtual machines since the reading
+    /// `earlier`.
     pub fn stolen_since(&self, earlier: &MachineUsage) -> f64 {
         (self.stolen_seconds - earlier.stolen_seconds) / (self.all_seconds - earlier.all_seconds).max(f64::MIN_POSITIVE)
     }

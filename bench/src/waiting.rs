@@ -1,10 +1,10 @@
-//! Measures receive latency with a million queued items, and disk usage after 90% of them are acked.
+//! Measures receive latency with a million queued items, and disk usage after 90% of the items are acked.
 //!
 //! The queue length stays constant while receives are timed: one item is sent for each item acked. A short and a long
 //! queue share one cluster and are timed alternately, so that both see the same machine load.
 //!
-//! If the long queue slowed down the whole store, both queues would suffer and their ratio would hide it. The short
-//! queue is therefore also timed before the long one exists.
+//! The long queue might slow down the whole RocksDB database, including the short queue. The ratio between the two
+//! queues would not show that slowdown. The short queue is therefore also timed before the long queue exists.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -35,13 +35,14 @@ const ROUNDS: usize = 5;
 
 /// Time limit for filling or draining a million items; a cluster that exceeds it counts as hung.
 const LONGEST_WORK: Duration = Duration::from_secs(15 * 60);
-/// Maximum wait for compactions to finish. They count as finished once the size of the SST files has not changed for
-/// `SETTLED_AFTER`. That time exceeds a minute, because a host looks for deleted data to compact only once a minute.
+/// Maximum wait for RocksDB compactions to finish. Compactions count as finished once the size of the SST files has not
+/// changed for `SETTLED_AFTER`. `SETTLED_AFTER` must exceed a minute, because a host checks only once a minute whether
+/// deleted data needs a compaction.
 const SETTLED_WITHIN: Duration = Duration::from_secs(4 * 60);
 const SETTLED_AFTER: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_secs(2);
-/// Time for which a queue stores each ack, so that it can recognise a repeated ack. Deleting the stored acks may take
-/// another `FORGOTTEN_WITHIN`.
+/// Time for which a queue stores each ack, in order to recognise a repeated ack. After this time, the queue may need up
+/// to `FORGOTTEN_WITHIN` to delete the stored acks.
 const REMEMBERED: Duration = Duration::from_secs(10 * 60);
 const FORGOTTEN_WITHIN: Duration = Duration::from_secs(60);
 
@@ -99,7 +100,8 @@ struct Timed {
     others: f64,
 }
 
-/// Times one receive at a time. Each received item is acked and replaced before the next receive.
+/// Measures the latency of sequential receives. Before each next receive, acks the received item and sends a new item,
+/// so that the queue keeps its length.
 async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
     let session = bench.sessions(room, 1).await?.pop().context("a session")?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
@@ -133,7 +135,8 @@ async fn receive_one(session: &Session, room: &str, bodies: &mut Bodies, tally: 
     Ok(())
 }
 
-/// Builds a row with the median p99 of the rounds and their combined latencies.
+/// Builds a result row whose value is the median of the rounds' p99 latencies. The row's latency percentiles cover all
+/// rounds together.
 fn latency(work: &str, config: &str, rounds: &[Timed]) -> Row {
     let mut all = Histogram::new_with_bounds(1, LONGEST_US, 3).expect("the bounds are in order");
     for round in rounds {
@@ -155,7 +158,7 @@ async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let span = Span { from: Instant::now(), until: Instant::now() + LONGEST_WORK };
     let tally = Tally::new(span, Progress::default());
     let parent = format!("rooms/many/queues/{QUEUE}");
-    // Each consumer still acks one batch after it is told to stop, so lower the goal by one batch per consumer.
+    // Each consumer acks up to one more batch after the goal is reached, so lower the goal by one batch per consumer.
     let enough = items - CONSUMERS * BATCH;
     let consumers = sessions.into_iter().map(|session| consume(session, parent.clone(), enough, tally.clone()));
     futures::future::try_join_all(consumers).await?;
@@ -168,8 +171,8 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
     now.iter().zip(before).map(|(now, before)| now.since(before)).collect()
 }
 
-/// Returns the key and value bytes written to the `state` column family. As long as items were only sent and none
-/// acked, this is nearly the size of the live data.
+/// Returns the key and value bytes written to the `state` column family. Before the first item is acked, almost nothing
+/// has been deleted, so this number is close to the size of the live data.
 fn state_bytes_written(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
@@ -195,7 +198,8 @@ async fn settled(bench: &Bench) -> Result<String> {
     Ok(format!("no less than {} s", SETTLED_WITHIN.as_secs()))
 }
 
-/// Builds rows for the worst ratio of disk size to live data on any host, and for the largest data folder.
+/// Builds two result rows about disk usage. One has the highest ratio of on-disk size to live data among the hosts. The
+/// other has the size of the largest data folder.
 async fn disk_usage_rows(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
     let hosts = bench.read_host_counters().await?;
     let ratio = |(host, live): (&Counters, &f64)| state_bytes_on_disk(host) as f64 / live;
@@ -231,8 +235,9 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Estimates the size of the longest retained Raft log, as its number of entries times the mean entry size. The mean is
-/// taken over the period in which the queue was drained, because the retained entries were written then.
+/// Estimates the size of the longest Raft log that a host retains, as its number of entries times the mean entry size.
+/// The retained entries were written while the queue was being drained, so the mean comes from the counters of that
+/// period (`drain`).
 async fn retained_log_size_row(bench: &Bench, drain: &[Counters]) -> Result<Row> {
     let hosts = bench.read_host_counters().await?;
     let kept = |host: &Counters| host.logs.values().map(|log| log.kept).max().unwrap_or(0);

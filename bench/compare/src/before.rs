@@ -1,4 +1,5 @@
-//! Compares Conclave with an earlier build of itself. The two run alternately, to show what a change costs.
+//! Compares Conclave with an earlier build of itself, to show how a code change affects performance. The two builds run
+//! alternately.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -10,8 +11,8 @@ use conclave_bench::report::Target;
 const VARIABLE: &str = "CONCLAVE_BENCH_BEFORE";
 
 pub const NAME: &str = "conclave before";
-/// Targets for this build's rate (`RATE`) and latency (`LATENCY`), as ratios to the earlier build. Each allows it to be
-/// 5% slower.
+/// Targets for this build's rate (`RATE`) and latency (`LATENCY`), as ratios to the earlier build. Both targets allow
+/// this build to be 5% slower.
 pub const RATE: Target = Target::AtLeast(0.95);
 pub const LATENCY: Target = Target::AtMost(1.05);
 

@@ -47,7 +47,8 @@ pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, pro
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Time limit for filling a queue. A system that is too slow to fill it has fewer items to receive.
+/// Time limit for filling a queue before the receive benchmark. If a system does not finish in time, its consumers
+/// receive only the items sent so far.
 const FILL_TIME_LIMIT: Duration = Duration::from_secs(30);
 const FILL_WINDOW: usize = 1_024;
 
@@ -70,7 +71,7 @@ pub async fn fill(client: &mut impl Sender) -> Result<usize> {
     Ok(sent)
 }
 
-/// State of one consumer in a receive round.
+/// One consumer's latency records in a receive benchmark, with the signal that ends the round.
 pub struct Share {
     pub tally: Tally,
     items: usize,
@@ -86,7 +87,7 @@ impl Share {
         }
     }
 
-    /// Returns a token that is cancelled once all items are acknowledged.
+    /// Returns a cancellation token that fires when the consumers have acknowledged all items of the round.
     pub fn over(&self) -> CancellationToken {
         self.over.clone()
     }

@@ -13,7 +13,7 @@ use crate::ours::Ours;
 use crate::rabbitmq::RabbitMq;
 use crate::work::{System, WORKS, Work};
 
-/// Usual number of rounds.
+/// Default number of rounds; `CONCLAVE_BENCH_ROUNDS` overrides it.
 pub const ROUNDS: usize = 5;
 /// Time limit for one system's run in a round; a system that exceeds it counts as hung.
 const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -57,7 +57,7 @@ pub async fn run_systems_alternately<S: Copy, T>(
     Ok(all)
 }
 
-/// Measures the systems in this order: the first of `peers`, Conclave, the remaining `peers`.
+/// Measures Conclave and the other systems in `peers`. In each round, Conclave runs second, after the first of `peers`.
 pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     let mut order = peers.to_vec();
     order.insert(1.min(order.len()), System::Ours);
@@ -101,7 +101,8 @@ impl Works {
     }
 }
 
-/// Builds the row with the ratio of Conclave to another system, and its target if there is one.
+/// Builds the result row that compares Conclave with another system on one workload. The row holds the ratio of their
+/// results, and the target for that ratio if there is one.
 fn ratio(place: usize, work: Work, ours: &Works, peer: &Works) -> Row {
     let (what, ratios) = if work.is_sequential() {
         ("p50", Ratios::of(ours.rounds(place).map(p50_ms), peer.rounds(place).map(p50_ms)))

@@ -1,10 +1,11 @@
 //! Compares Conclave (three hosts and a gateway) with other systems, measured alternately on this machine.
 //!
-//! A turn starts one system, runs every workload on it, and stops it, so that idle servers do not slow another system
-//! down. Five rounds of turns give five ratios for each workload. The servers exit whenever this program exits.
+//! The systems take turns. In its turn, a system is started, runs every workload, and is stopped. No idle servers are
+//! left to slow down the next system. Each system gets five turns, which gives five ratios for each workload. The
+//! servers exit whenever this program exits.
 //!
-//! Start with [`comparison`]. [`work`] defines the workloads and their targets, and [`cluster`] the trait that each
-//! system implements. [`yjs`] has its own workloads.
+//! Start reading at [`comparison`]. [`work`] defines the workloads and their targets. [`cluster`] defines the trait
+//! that each system implements. [`yjs`] compares Yjs servers, with its own workloads.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod before;

@@ -1,6 +1,7 @@
 //! Runs three NATS JetStream servers. Streams are file-backed with three replicas, and acknowledged items are deleted.
 //!
-//! Clients connect to the leader of their stream or consumer, which saves a hop and is the best case for NATS.
+//! Clients connect directly to the server that leads their stream or consumer. The direct connection saves a network
+//! hop, which is the best case for NATS.
 
 use std::pin::pin;
 use std::process::Command;
@@ -31,11 +32,11 @@ use crate::servers::{SERVERS, ensure_running, listens, processes, start};
 const BINARY: &str = "CONCLAVE_NATS_SERVER";
 /// Name of the single JetStream consumer that all consuming clients share.
 pub const CONSUMER: &str = "workers";
-/// Maximum number of acks that a client may have sent without a confirmation. Two batches make the comparison fair: a
-/// Conclave consumer also receives one batch while it acks the previous one.
+/// Maximum number of a client's acks that NATS has not yet confirmed. The limit is two batches, to match a Conclave
+/// consumer, which receives one batch while it acks the previous one.
 pub const ACKS_IN_FLIGHT: usize = 2 * BATCH;
-/// The server's limit for unacknowledged deliveries. It is higher than what all clients together can have in flight;
-/// the default of 1,000 would throttle them.
+/// The NATS server's limit on unacknowledged deliveries. The value is more than all clients together can have in
+/// flight. The NATS default of 1,000 would throttle the clients.
 const MAX_ACK_PENDING: i64 = 4_096;
 
 /// The fsync policy of the NATS servers.
@@ -205,8 +206,8 @@ impl Sender for Publisher {
 
 /// Pulls and acknowledges messages until the round is over.
 ///
-/// Each ack is sent as a request, so the server's reply confirms it. The client library's `double_ack` sends the same
-/// ack, but creates a new subscription for every reply, which costs both sides more.
+/// Each ack is sent as a NATS request, so the server's reply confirms the ack. The client library's `double_ack` is not
+/// used: it creates a new subscription for every reply, which is more work for both client and server.
 async fn consume(client: Client, consumer: PullConsumer, mut share: Share) -> Result<Share> {
     let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
     let mut acks = FuturesUnordered::new();

@@ -41,7 +41,7 @@ const NAME: &str = "rabbitmq_server-";
 const PORT_MAPPER: &str = "epmd";
 /// Maximum unacknowledged deliveries per client; the same as for a Conclave consumer.
 const PREFETCH: u16 = 2 * BATCH as u16;
-/// The node that queues are declared on.
+/// Index of the node on which the benchmark declares its queues, and which therefore leads them.
 const LEADER: usize = 0;
 const PERSISTENT: u8 = 2;
 
@@ -62,7 +62,8 @@ pub struct RabbitMq {
     nodes: Vec<Process>,
     addresses: Vec<String>,
     surroundings: NodeEnvironment,
-    /// Dropped after the nodes, which need it to find each other.
+    /// The Erlang port mapper, through which the nodes find each other. It is declared after `nodes`, so that it stops
+    /// after them.
     _port_mapper: Process,
     /// Dropped last, after all processes have stopped.
     _folder: TempDir,
@@ -164,8 +165,9 @@ impl NodeEnvironment {
             ("RABBITMQ_LOG_BASE", shown(&folder)),
             ("RABBITMQ_LOGS", "-".to_owned()),
             ("RABBITMQ_PID_FILE", shown(&folder.join("pid"))),
-            // This setting makes the start script exec the node instead of forking it, so the process that we start is
-            // the node itself. No input is actually sent.
+            // With this setting, RabbitMQ's start script replaces itself with the node by `exec` instead of forking.
+            // The process that the benchmark starts is therefore the node itself. Despite the setting's name, no input
+            // is sent.
             ("RABBITMQ_ALLOW_INPUT", "1".to_owned()),
             ("RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS", "-noinput".to_owned()),
         ]);

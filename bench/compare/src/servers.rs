@@ -13,9 +13,10 @@ pub const SERVERS: usize = 3;
 /// Command prefix that makes the kernel kill the command when this program exits for any reason.
 pub const KILL_WITH_PARENT: [&str; 3] = ["setpriv", "--pdeathsig", "KILL"];
 
-/// Starts a process that ends when it is dropped, and also when this program is killed.
+/// Starts a server process. The process ends when the returned value is dropped, and also when this program is killed.
 ///
-/// The command must be or exec the server itself, without an intermediate process.
+/// `command` must either be the server or replace itself with the server by `exec`. It must not start the server as a
+/// child process.
 pub fn start(name: &str, command: &[&str], environment: &[(&str, String)], folder: &Path) -> Result<Process> {
     let launch = Launch {
         command: KILL_WITH_PARENT.iter().chain(command).map(|word| (*word).to_owned()).collect(),

@@ -1,9 +1,9 @@
-//! Compares Conclave with JetStream (default and always-fsync) on batches of several sizes. Eight clients each keep one
-//! batch in flight.
+//! Compares the throughput of Conclave and JetStream for several batch sizes. JetStream runs twice: with its default
+//! settings, and with an fsync on every write.
 //!
-//! The clients, batch sizes and counters are shared with `cargo xtask bench sustained`. Here each client sends its next
-//! batch as soon as the previous one is acknowledged. Each batch size uses its own queues, which are deleted afterwards
-//! so that the disk does not fill.
+//! Each of eight clients sends its next batch as soon as its previous batch is acknowledged. The client code, batch
+//! sizes and counters are those of `cargo xtask bench sustained`. Each batch size uses its own queues, which are
+//! deleted afterwards so that the disk does not fill.
 
 mod nats;
 mod ours;
@@ -27,7 +27,8 @@ use crate::work::System;
 /// Default number of rounds. One round takes ten minutes.
 const ROUNDS: usize = 1;
 const LENGTH: Duration = Duration::from_secs(30);
-/// Conclave runs between the two NATS configurations, so that it is close in time to both.
+/// Order in which the systems run. Conclave runs between the two NATS configurations, so that its measurement is close
+/// in time to each of theirs.
 const ORDER: [System; 3] = [System::Nats(Fsync::ServerDefault), System::Ours, System::Nats(Fsync::Always)];
 
 /// A running system.

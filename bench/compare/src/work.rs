@@ -25,8 +25,7 @@ pub enum Work {
     Receive,
 }
 
-/// All workloads, in the order they run. The receive workload is last, because it must first fill a queue, which takes
-/// long.
+/// All workloads, in the order they run. The receive workload runs last, because filling its queue takes a long time.
 pub const WORKS: [Work; 4] = [
     Work::Send { clients: 1, window: 1 },
     Work::Send { clients: 1, window: 256 },
@@ -80,7 +79,8 @@ impl Work {
         }
     }
 
-    /// True for a single client that waits for each reply. Such a workload compares latency instead of rate.
+    /// True if the workload has a single client that waits for each reply. For this workload the systems are compared
+    /// by latency instead of rate.
     pub fn is_sequential(self) -> bool {
         matches!(self, Work::Send { clients: 1, window: 1 })
     }

@@ -1,8 +1,10 @@
-//! Compares Conclave's documents with other Yjs servers, over WebSocket as editors use them.
+//! Compares Conclave with other Yjs servers, through the WebSocket protocol that editors use.
 //!
-//! All servers get the same clients, which speak y-protocols, count the received content ([`update`]) and keep no
-//! document. Conclave runs as three hosts and a gateway; each other server is one Node process. Start with [`work`],
-//! which defines the workloads and targets; [`sites`] and [`ours`] run the servers.
+//! All servers are measured with the same minimal clients. These clients speak y-protocols and only count the
+//! characters that they receive ([`update`]), without building a document. Conclave runs as three hosts and a gateway;
+//! each other server is one Node process.
+//!
+//! Start reading at [`work`], which defines the workloads and targets. [`sites`] and [`ours`] run the servers.
 
 mod broadcast;
 mod client;
@@ -52,8 +54,8 @@ struct Setting {
     asked: Vec<String>,
 }
 
-/// Measures Hocuspocus, Conclave and y-websocket alternately, on the given workload groups or, if none is given, on
-/// all.
+/// Measures Hocuspocus, Conclave and y-websocket alternately. Runs the workload groups named in `groups`, or all groups
+/// if `groups` is empty.
 pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     for group in groups {
         ensure!(GROUPS.contains(&group.as_str()), "there is no `{group}`; there are {}", GROUPS.join(", "));
@@ -86,10 +88,10 @@ impl Setting {
         self.asked.iter().any(|asked| asked == group)
     }
 
-    /// Runs the selected workloads that are compared between systems.
+    /// Runs the workloads that the command line selects, except those that exist only for Conclave.
     async fn works(&self, system: System, site: &impl Site) -> Result<Turn> {
         let mut turn = Turn::default();
-        // An open reader keeps the document in the server's memory.
+        // Keep a reading client connected, so that the server keeps the document in memory.
         let mut reader = None;
         if self.wants("open") && !self.wants("paper") {
             reader = Some(paper::replay(site, PAPER, &self.paper).await?.1);

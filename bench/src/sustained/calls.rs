@@ -14,7 +14,8 @@ use crate::load::LONGEST_US;
 const CALL_WITHIN: Duration = Duration::from_secs(60);
 /// Delay after a failed call, so that a client does not fail thousands of times per second.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Retry delay if the server's rejection specifies none. A specified delay is raised to at least `SHORTEST_DELAY`.
+/// Retry delay after an `OVERLOADED` error that specifies no delay. If the error does specify a delay, the client waits
+/// for that delay, but at least for `SHORTEST_DELAY`.
 const USUAL_DELAY: Duration = Duration::from_millis(100);
 const SHORTEST_DELAY: Duration = Duration::from_millis(1);
 
@@ -33,7 +34,8 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         match error.reason {
             Some(ErrorReason::Overloaded) => Failure::Overloaded(error.retry_after.unwrap_or(USUAL_DELAY)),
-            // An error without a reason did not come from the cluster: the connection was lost.
+            // Every error from the cluster has a `reason`. An error without one means that the connection was lost, so
+            // the call may or may not have taken effect.
             Some(ErrorReason::OutcomeUnknown) | None => Failure::OutcomeUnknown(error.to_string()),
             Some(reason) => Failure::Refused(format!("{reason:?}: {error}")),
         }
@@ -45,14 +47,15 @@ impl From<ClientError> for Failure {
 pub struct Calls {
     /// Latency from the scheduled time to the final reply, including retry delays.
     pub latency_us: Histogram<u64>,
-    /// Latency from the first attempt to the final reply. Excludes waiting for the client's earlier calls.
+    /// Latency from a call's first attempt to its final reply. Unlike `latency_us`, it excludes the time that the call
+    /// waited for the client's earlier calls.
     pub answered_us: Histogram<u64>,
     pub acknowledged: u64,
     /// Number of `OVERLOADED` rejections; one call may get several.
     pub overloaded: u64,
     pub unknown: u64,
     pub refused: u64,
-    /// Number of scheduled calls that the cluster had not accepted when time ran out.
+    /// Number of scheduled calls that the client abandoned, because time ran out before the cluster accepted them.
     pub unsent: u64,
     /// Text of the first failure.
     pub first_failure: Option<String>,
@@ -80,7 +83,8 @@ impl Calls {
         self.record(took);
     }
 
-    /// Counts an abandoned call, recording the time it waited as a lower bound of its latency.
+    /// Counts a call that the client abandoned. Records the time waited so far as the call's latency, although the true
+    /// latency would be longer.
     pub fn give_up(&mut self, waited: Duration) {
         self.unsent += 1;
         self.record(waited);
@@ -192,7 +196,8 @@ mod tests {
 
     use super::*;
 
-    /// Makes one call whose attempts return the given results. The paused clock advances only while all tasks wait.
+    /// Makes one call whose attempts return the results in `attempts`, and returns the call's statistics. Tokio's clock
+    /// is paused in these tests, so retry delays take no real time.
     async fn outcome(attempts: [Result<(), Failure>; 2], within: Duration) -> Calls {
         let calls = Mutex::new(Calls::default());
         let left = Cell::new(Some(attempts.into_iter()));

@@ -1,7 +1,7 @@
 //! Clients for sustained load on Conclave: one sender and one consumer per room.
 //!
-//! All calls are unary and go through the gateway. They carry no `request_id`, so losing a leader gives an unknown
-//! outcome.
+//! All calls are unary and go through the gateway. The calls have no `request_id` by which a retry could be recognised.
+//! If a leader is lost during a call, the client therefore cannot tell whether the call took effect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,12 +26,12 @@ use crate::bench::Bench;
 use crate::receive::BATCH;
 
 const QUEUE: &str = "items";
-/// Longest wait of a receive for its first item.
+/// Maximum time that a receive call waits for an item when the queue is empty.
 const RECEIVE_WAIT: prost_types::Duration = prost_types::Duration { seconds: 1, nanos: 0 };
 /// Delay after a failed receive.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// Time limit for retrying an ack that is rejected for overload. Later retries are pointless, because the delivery's
-/// lease has expired by then.
+/// Time limit for retrying an ack that is rejected with `OVERLOADED`. After this time the lease on the received item
+/// has expired, so another retry would be pointless.
 const ACK_WITHIN: Duration = Duration::from_secs(30);
 
 /// The rooms used by one workload.
@@ -82,7 +82,7 @@ fn queue(room: &str) -> String {
     format!("rooms/{room}/queues/{QUEUE}")
 }
 
-/// Sends to the queue of one room.
+/// A client that sends batches to the queue of one room.
 pub struct Sender {
     client: Client,
     queue: String,
@@ -118,7 +118,7 @@ pub struct Consumed {
 }
 
 impl Consumers {
-    /// Returns what was consumed since the last call.
+    /// Returns the consumers' counts of items and acks, and resets the counts to zero.
     pub fn take(&self) -> Consumed {
         let Counts { acks, items } = &*self.counts;
         Consumed { acks: std::mem::take(&mut *acks.lock()), items: items.swap(0, Ordering::Relaxed) }
@@ -127,8 +127,9 @@ impl Consumers {
 
 /// Receives and acknowledges items until the future is dropped.
 ///
-/// The next receive runs while the previous batch is being acked. Otherwise the consumer would need two round trips per
-/// batch and the sender only one. The queue would then grow, and the measured send rate would not be sustainable.
+/// The consumer receives the next batch while it acks the previous one. Doing both in sequence would take two round
+/// trips per batch, whereas the sender needs only one. The consumer would fall behind, and the benchmark would report a
+/// send rate that cannot be sustained.
 async fn consume(client: Client, queue: String, counts: Arc<Counts>) {
     let (received, mut unacknowledged) = mpsc::channel(1);
     let receiving = async {

@@ -1,7 +1,8 @@
-//! Runs one phase of a workload: each client keeps one batch in flight, either as fast as possible or at a fixed rate.
+//! Runs one phase of a workload. Each client has at most one batch in flight, and sends either as fast as possible or
+//! at a fixed rate.
 //!
-//! At a fixed rate, latency counts from a call's scheduled time. A slow call delays the client's next calls, and their
-//! latency includes that delay.
+//! At a fixed rate, latency counts from a call's scheduled time. If a slow call makes the client's next calls start
+//! late, the delay counts towards the latency of those calls.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -23,9 +24,10 @@ use crate::open_loop::sleep_coarsely_until;
 
 /// Time between two lines of progress, and between two points of the plot.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// Maximum scheduled but unsent calls per client. If a client falls further behind, no more calls are scheduled.
+/// Maximum number of calls by which a client may fall behind its schedule. If any client falls further behind, the
+/// benchmark stops scheduling calls.
 const MAX_BEHIND: usize = 1 << 17;
-/// Extra time after a phase to send the calls that were scheduled within it.
+/// Extra time after the end of a phase, in which clients that are behind schedule may still send their remaining calls.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
 /// A client that sends batches.
@@ -120,7 +122,8 @@ impl Shared {
     }
 }
 
-/// Runs a phase and returns its results and the clients. `watch` is called for each interval and may end the phase.
+/// Runs a phase, and returns its results together with the clients for reuse. Calls `watch` after each reporting
+/// interval; `watch` can end the phase by returning `Break`.
 pub async fn run<S: BatchSender>(
     clients: Vec<S>,
     plan: Plan,
@@ -156,12 +159,13 @@ pub async fn run<S: BatchSender>(
         }
     }
     if !shared.calls.lock().latency_us.is_empty() || phase.intervals.is_empty() {
-        // The phase is already over, so a request to end it is ignored.
+        // The `watch` callback can ask to end the phase. The phase is already over, so ignore its answer.
         let _ = watch(phase.close_interval(&shared, begun, &mut last));
     }
     phase.seconds = begun.elapsed().as_secs_f64();
     if let Some(pacer) = pacer {
-        // This does not block: the clients ran until the pacing thread closed their channels.
+        // `join` returns at once. The clients have finished, and they finish only after the pacing thread has closed
+        // their channels.
         pacer.join().ok().context("the pacing thread panicked")?;
     }
     Ok((phase, clients))
@@ -222,7 +226,8 @@ fn starts(pace: Pace, clients: usize, begun: Instant, shared: &Arc<Shared>) -> R
     Ok((receivers.into_iter().map(Starts::Paced).collect(), Some(pacer)))
 }
 
-/// Schedules calls round-robin over the clients, until the phase is over or a client is too far behind.
+/// Sends the start time of each call to the clients in turn. Stops when the phase is over, or when a client is
+/// `MAX_BEHIND` calls behind its schedule.
 fn schedule_call_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
     for index in 0.. {
         let due = begun + due_after(index, rate);

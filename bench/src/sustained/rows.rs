@@ -1,4 +1,5 @@
-//! Builds a workload's result rows: its maximum rate, the results at 70% of that rate, and their targets.
+//! Builds the result rows of a sustained workload, with their targets. The rows cover the phase at the maximum rate and
+//! the phase at 70% of that rate.
 
 use super::work::{BACKLOG_BYTES, Work};
 use super::{Consumed, PhaseResult};
@@ -10,10 +11,11 @@ const BACKLOG: &str = "backlog on each host";
 
 const P99_MS: f64 = 50.0;
 const LONGEST_MS: f64 = 250.0;
-/// Memory target: a host is designed to run on a machine with this much memory.
+/// Upper target for a host's memory use. A host is designed to run on a machine with this much memory.
 const MEMORY_MIB: f64 = 1_024.0;
-/// Target for the number of SST files on a host. It allows each column family twice as many L0 files as trigger a
-/// compaction, plus files for 5 GiB of data in the other levels.
+/// Upper target for the number of SST files on a host. The target is the sum of:
+/// - for each column family, twice the number of L0 files that triggers a compaction;
+/// - the files that 5 GiB of data need in the other levels.
 const SST_FILES: f64 = 300.0;
 
 /// Results of both phases of a workload.

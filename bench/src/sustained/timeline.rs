@@ -16,7 +16,7 @@ const COLUMNS: usize = 2;
 const PANEL: (u32, u32) = (480, 300);
 /// A line with more points than this is drawn thin and without markers, which would overlap.
 const MARKED_POINTS: usize = 60;
-/// Range of the latency axis. Values outside it are clamped.
+/// Lower (`SHORTEST_MS`) and upper (`LONGEST_MS`) end of the latency axis. Latencies outside this range are clamped.
 const SHORTEST_MS: f64 = 0.1;
 const LONGEST_MS: f64 = 60_000.0;
 
@@ -83,8 +83,8 @@ impl Panel {
             let key = move |(x, y)| PathElement::new(vec![(x, y), (x + 18, y)], color.stroke_width(2));
             chart.draw_series(line)?.label(*name).legend(key);
         }
-        // Put the legend in the lower left corner. No line crosses it, because each run starts at the maximum rate,
-        // where latencies are high.
+        // Put the legend in the lower left corner. That corner is empty, because each workload starts at the maximum
+        // rate, where latencies are high.
         let place = SeriesLabelPosition::LowerLeft;
         chart.configure_series_labels().position(place).background_style(WHITE.mix(0.8)).draw()?;
         Ok(())

@@ -26,7 +26,7 @@ pub const BATCHES: [Batch; 6] = [
     Batch { items: 1, item_bytes: 64 * KIB },
     Batch { items: 8, item_bytes: 64 * KIB },
 ];
-/// The batch size used for the one-hour run of `--long` and for the backlog workload.
+/// Batch size of the backlog workload, and of the workload that runs for one hour when `--long` is given.
 const TYPICAL: Batch = Batch { items: 64, item_bytes: KIB };
 
 /// A sustained workload.
@@ -82,7 +82,8 @@ impl Work {
         }
     }
 
-    /// Returns the duration of the workload. `set` is an override from the environment.
+    /// Returns the duration of the workload. `set` is the duration from `CONCLAVE_BENCH_SECONDS`, which overrides the
+    /// default.
     pub fn length(self, is_long: bool, set: Option<Duration>) -> Duration {
         let usual = match self {
             Work::Backlog => BACKLOG_WITHIN,

@@ -10,7 +10,7 @@ use conclave_types::{DocumentPath, EntryKey, KeyPrefix, ParticipantName, Project
 pub struct Claims {
     pub project: ProjectId,
     pub participant: ParticipantName,
-    /// The participant's default role. The participant can declare another role when it attaches.
+    /// The participant's default role. The participant can declare another role when it connects to a room.
     pub role: Role,
     pub rooms: AccessibleRooms,
     pub rights: Rights,
@@ -49,7 +49,7 @@ pub struct Rights {
     pub messaging: MessagingRights,
     /// Access to documents, by their paths.
     pub sync: PathRights,
-    /// Access to the entries of the key-value state, by their keys.
+    /// Permissions on the entries of a room's key-value store. The path patterns are matched against entry keys.
     pub state: PathRights,
 }
 
@@ -68,7 +68,7 @@ pub struct QueueRights {
     pub send: Queues,
     /// Queues whose items the participant may receive and acknowledge.
     pub receive: Queues,
-    /// Read and list queues with their sizes.
+    /// Allows listing queues and reading their details, including their sizes.
     pub list: bool,
 }
 
@@ -85,11 +85,11 @@ pub enum Queues {
 pub struct MessagingRights {
     /// Allows sending durable and ephemeral messages to all participants.
     pub broadcast: bool,
-    /// Allows listing the attached participants.
+    /// Allows listing the participants that are currently connected to the room.
     pub list: bool,
-    /// Send to named participants.
+    /// Allows sending messages to specific participants, addressed by name.
     pub send: bool,
-    /// Follow the room's log and receive ephemeral messages.
+    /// Allows reading the room's durable messages and receiving its ephemeral messages.
     pub read: bool,
 }
 
@@ -99,7 +99,8 @@ pub enum PathRights {
     #[default]
     None,
     All,
-    /// The first matching pattern decides the access. A path that matches no pattern is denied.
+    /// Access only to the paths that match one of these patterns. The first matching pattern decides whether the path
+    /// is read-only.
     Paths(Vec<GrantedPath>),
 }
 
@@ -219,27 +220,28 @@ impl Claims {
         self.rights.admin || self.rights.sync.grants_any_path()
     }
 
-    /// True if scope `sync` grants write access to this path. Creating, renaming and deleting count as edits.
+    /// True if the claims allow changing the document at this path (scope `sync`). The same permission covers creating,
+    /// renaming and deleting the document.
     pub fn may_edit(&self, path: &DocumentPath) -> bool {
         self.rights.admin || self.rights.sync.access(path.as_str()) == Some(Access::Edit)
     }
 
-    /// True if scope `state` is granted for this key.
+    /// True if the claims allow reading the key-value entry with this key (scope `state`).
     pub fn may_read_entry(&self, key: &EntryKey) -> bool {
         self.rights.admin || self.rights.state.access(key.as_str()).is_some()
     }
 
-    /// True if scope `state` grants write access to this key.
+    /// True if the claims allow writing the key-value entry with this key (scope `state`).
     pub fn may_write_entry(&self, key: &EntryKey) -> bool {
         self.rights.admin || self.rights.state.access(key.as_str()) == Some(Access::Edit)
     }
 
-    /// True if scope `state` is granted for every key with this prefix.
+    /// True if the claims allow reading all key-value entries whose keys start with this prefix (scope `state`).
     pub fn may_read_prefix(&self, prefix: &KeyPrefix) -> bool {
         self.rights.admin || self.rights.state.grants_all_paths_under(prefix.as_str())
     }
 
-    /// True if scope `state` is granted for at least one key.
+    /// True if the claims allow reading at least one key of a room's key-value store (scope `state`).
     pub fn may_read_any_entry(&self) -> bool {
         self.rights.admin || self.rights.state.grants_any_path()
     }

@@ -1,8 +1,8 @@
 //! Signs and verifies resume tokens, which a client presents to resume its session on any gateway.
 //!
 //! Resume tokens are opaque to clients. The host accepts a resume token only together with a valid authentication token
-//! of the same participant, and only for the room it was issued for. A resume token has no expiry time of its own. The
-//! session's stored state decides if the session can still be resumed.
+//! of the same participant. A resume token is valid only for the room that it was issued for. A resume token has no
+//! expiry time: the host decides from the session's stored state whether the session can still be resumed.
 
 use conclave_proto::status::ApiError;
 use conclave_types::{AttachmentNumber, ParticipantName, ProjectId, RoomNumber, RoomUid, SessionId, Slot, Timestamp};
@@ -12,12 +12,13 @@ use crate::seal;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResumeToken {
     pub session: SessionId,
-    /// Number of the session's stream that received this token. A stream with a higher number supersedes that stream.
+    /// Number of the stream on which the client received this token. A session's streams are numbered in order, and a
+    /// newer stream replaces the older one.
     pub attachment: AttachmentNumber,
     pub room: RoomUid,
     pub project: ProjectId,
     pub participant: ParticipantName,
-    /// Time at which the token was issued, by the shard's replicated clock.
+    /// Time at which the token was issued, according to the timestamps in the shard's Raft log.
     pub issued: Timestamp,
 }
 

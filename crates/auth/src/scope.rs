@@ -1,8 +1,8 @@
-//! Converts between rights and the JSON of a token's `api` grant. The format is MeshAgent's, extended with the sections
-//! `rooms` and `state` and the right `messaging.read`.
+//! Converts between `Rights` and the JSON of a token's `api` grant. The JSON format comes from MeshAgent, another
+//! product with rooms. Conclave adds the sections `rooms` and `state` and the right `messaging.read`.
 //!
-//! An absent section denies access. Within a section, an absent or null list of names or paths means "all". Sections
-//! for features that this version does not have are ignored.
+//! If a section is absent, the token has no access to that feature. Within a section, an absent or null list of names
+//! or paths grants all names or paths. Sections for features that this version does not have are ignored.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +65,8 @@ struct SyncSection {
     paths: Option<Vec<PathGrant>>,
 }
 
-/// Has the form of [`SyncSection`], but refuses unknown fields: a misspelled `paths` would otherwise grant all keys.
+/// Permissions on a room's key-value store, with the same fields as [`SyncSection`]. Unknown fields are rejected. If
+/// they were ignored, a misspelled `paths` would count as absent, and an absent `paths` grants all keys.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct StateSection {
@@ -88,8 +89,8 @@ fn granted() -> bool {
 }
 
 impl ApiScope {
-    /// Returns the granted rights, or `None` if the grant contains an invalid queue name. Such a name is not repaired
-    /// or skipped, because a wrong guess could grant too much or too little.
+    /// Returns the granted rights, or `None` if the grant contains an invalid queue name. Repairing or skipping the
+    /// invalid name could grant more or less than the token's issuer intended.
     pub(crate) fn rights(&self) -> Option<Rights> {
         let rooms = self.rooms.as_ref().map(|section| RoomRights {
             read: section.read,

@@ -1,7 +1,7 @@
 //! Signs bytes with the cluster secret. The bytes are not encrypted, but only cluster nodes can sign them.
 //!
-//! The tag is HMAC-SHA256 over a label and the body. The label prevents one kind of signed data from being accepted as
-//! another kind.
+//! The signature is an HMAC-SHA256 tag over a label and the bytes. The label names the kind of data, so that, for
+//! example, a resume token is never accepted as signed claims.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -24,7 +24,8 @@ pub(crate) fn open<'a>(secret: &[u8; 32], label: &'static [u8], sealed: &'a [u8]
 
 fn mac(secret: &[u8; 32], label: &'static [u8], body: &[u8]) -> Hmac<Sha256> {
     let mut mac = Hmac::<Sha256>::new_from_slice(secret).expect("HMAC takes a key of any length");
-    // Hash the label's length first, so that different (label, body) pairs never give the same input.
+    // Hash the label's length first. Without the length, label "ab" with body "c" would get the same tag as label "a"
+    // with body "bc".
     mac.update(&(label.len() as u64).to_be_bytes());
     mac.update(label);
     mac.update(body);

@@ -1,8 +1,8 @@
 //! Signs and verifies the claims that a gateway forwards to a host.
 //!
 //! The gateway verifies the participant's token; the host trusts only the gateway's signature. Every call and stream
-//! carries the signed claims in the metadata [`CLAIMS_HEADER`]. They expire quickly, so a copy leaked to a log is
-//! useless.
+//! carries the signed claims in the gRPC metadata entry [`CLAIMS_HEADER`]. Signed claims expire quickly, so a copy that
+//! leaks into a log soon becomes useless.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
@@ -16,10 +16,11 @@ use crate::claims::{
 };
 use crate::seal;
 
-/// Metadata key of the signed claims. Binary metadata: gRPC libraries carry it in base64.
+/// Name of the gRPC metadata entry that carries the signed claims. The suffix `-bin` marks the value as binary, so gRPC
+/// libraries encode it in base64.
 pub const CLAIMS_HEADER: &str = "conclave-claims-bin";
-/// Maximum difference between signing time and verification time, in either direction. Covers transit, queueing and
-/// clock skew.
+/// Maximum difference, in either direction, between the time when a gateway signs claims and the time when a host
+/// verifies them. The limit allows for network delay, queueing and clock skew.
 pub const MAX_AGE_MS: u64 = 60_000;
 
 const LABEL: &[u8] = b"conclave claims 1";
@@ -29,7 +30,8 @@ const LABEL: &[u8] = b"conclave claims 1";
 pub enum ClaimsError {
     #[error("the claims are not signed by a gateway of this cluster")]
     Forged,
-    /// The signature is valid, but the signing time is too far from now, or the participant's token has expired.
+    /// The signature is valid, but the claims are no longer usable. Either the signing time differs from now by more
+    /// than `MAX_AGE_MS`, or the participant's token has expired.
     #[error("the claims have expired")]
     Expired,
 }
@@ -53,15 +55,15 @@ pub fn claims_header_value(secret: &[u8; 32], claims: &Claims, now: Timestamp) -
     BASE64_STANDARD_NO_PAD.encode(sign_claims(secret, claims, now))
 }
 
-/// Verifies the value of the gRPC metadata entry and returns its claims.
+/// Verifies the signed claims that a gateway put in a request's gRPC metadata, and returns the claims.
 pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result<Claims, ClaimsError> {
     let body = seal::open(secret, LABEL, signed).ok_or(ClaimsError::Forged)?;
     let message = wire::Claims::decode(body).map_err(|_| ClaimsError::Forged)?;
     if now.0.abs_diff(message.signed_ms) > MAX_AGE_MS || now.0 >= message.expires_ms {
         return Err(ClaimsError::Expired);
     }
-    // The signature is valid, so a real gateway wrote these claims. If they cannot be parsed, that gateway runs another
-    // version; they are rejected like forged claims.
+    // The signature is valid, so a real gateway wrote these claims. Parsing can then fail only if that gateway runs
+    // another version of Conclave. Claims that cannot be parsed get the same error as forged claims.
     from_wire(message).ok_or(ClaimsError::Forged)
 }
 

@@ -19,7 +19,7 @@ use serde_json::Value;
 use crate::claims::{AccessibleRooms, Claims, Rights, Role};
 use crate::scope::ApiScope;
 
-/// Maximum token size. The token is sent with every call, so it must fit in a header.
+/// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
 pub const MAX_TOKEN_BYTES: usize = 8 << 10;
 
 const MS_PER_SECOND: u64 = 1_000;
@@ -31,7 +31,7 @@ const NOT_BEFORE_LEEWAY_MS: u64 = 60_000;
 pub struct TokenKey {
     pub kid: String,
     pub project: ProjectId,
-    /// At least 32 bytes, from a random source.
+    /// The signing secret: at least 32 random bytes.
     pub secret: Arc<[u8]>,
 }
 
@@ -45,8 +45,9 @@ impl fmt::Debug for TokenKey {
 pub trait KeyLookup {
     fn key(&self, kid: &str) -> Option<TokenKey>;
 
-    /// Name of this cluster in the `aud` of tokens. A token that names only other audiences is refused; one without `aud`
-    /// is accepted. Default none: `aud` is not read.
+    /// Returns the name of this cluster, as expected in the `aud` (audience) claim of tokens. A token whose `aud` does
+    /// not contain this name is refused. A token without `aud` is accepted. The default is `None`, which means that
+    /// `aud` is ignored.
     fn audience(&self) -> Option<&str> {
         None
     }
@@ -59,7 +60,7 @@ pub struct TokenSpec {
     pub role: Role,
     pub rooms: AccessibleRooms,
     pub rights: Rights,
-    /// Rounded up to a whole second.
+    /// Time until the token expires, rounded up to a whole second.
     pub lifetime: Duration,
 }
 
@@ -130,8 +131,9 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     token.claims.checked(key.project, now)
 }
 
-/// Configures the JWT library to check only signature, algorithm and audience. The library's own time checks are turned
-/// off, because they would read the wall clock instead of the time that the caller passes in.
+/// Configures the JWT library to check only signature, algorithm and audience. The library's checks of `exp` and `nbf`
+/// are turned off, because they read the system clock. This module checks both claims against the time that the caller
+/// passes in.
 fn validation(audience: Option<&str>) -> Validation {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_exp = false;
@@ -143,7 +145,8 @@ fn validation(audience: Option<&str>) -> Validation {
     validation
 }
 
-/// Returns the key id from the token's header, or from its claims, where MeshAgent puts it.
+/// Returns the id of the token's signing key (`kid`). The id is either in the JWT header or, as in tokens from the
+/// MeshAgent product, in the claims.
 fn key_id(token: &str) -> Result<String, TokenError> {
     let header = jsonwebtoken::decode_header(token).map_err(|_| TokenError::Invalid)?;
     if header.alg != Algorithm::HS256 {
@@ -171,7 +174,8 @@ struct TokenClaims {
     sub: String,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     kid: Option<String>,
-    /// Ignored when a token is parsed, so a token from another library is accepted with any `version` value.
+    /// Written into new tokens, but ignored when a token is parsed. Tokens from other libraries are therefore accepted
+    /// with any `version`.
     #[serde(skip_deserializing)]
     version: String,
     exp: NumericDate,

@@ -1,8 +1,9 @@
 //! Loads the host and gateway configuration. Precedence, highest first: flags, environment, TOML file, defaults.
 //!
 //! Every option is defined once, in [`options`], with its unit, range, default and the version that introduced it.
-//! Flags, variables, the file and the sample are all checked against that table. An unknown name is rejected with the
-//! closest known name, because an ignored misspelt option would only be noticed in production.
+//! Flags, environment variables, the TOML file and the sample configuration are all checked against these definitions.
+//! An unknown option name is an error, and the error suggests the most similar known name. If a misspelt option were
+//! ignored, the mistake would only be noticed in production.
 //!
 //! Settings that must be equal on every node of a cluster are in [`ClusterConfig`]. The `load_*` functions return
 //! validated values, so callers do not check them again.
@@ -40,7 +41,7 @@ pub struct HostConfig {
     pub data: PathBuf,
     /// Method of finding the cluster when the data folder does not belong to one yet.
     pub bootstrap: Bootstrap,
-    /// The failure zone, for spreading replicas; empty when there is only one.
+    /// The host's failure zone, used to spread a shard's replicas over zones. Empty if the cluster has only one zone.
     pub zone: String,
     /// Limits on the size of the Raft log.
     pub log_bounds: LogBounds,
@@ -62,7 +63,8 @@ pub struct ClusterConfig {
     /// First project of a new cluster.
     pub project: ProjectId,
     pub timings: RaftTimings,
-    /// Editing time after which a document version is saved automatically; `None` disables automatic versions.
+    /// Time that a document must be edited before a version of it is saved automatically. `None` disables automatic
+    /// versions.
     pub version_interval: Option<Duration>,
 }
 
@@ -114,7 +116,7 @@ pub enum Bootstrap {
 pub struct GatewayConfig {
     /// Address that clients connect to; port 0 lets the system choose.
     pub listen: Address,
-    /// Internal addresses of some hosts, to ask for the shard map; at least one.
+    /// Internal addresses of one or more hosts, from which the gateway fetches the shard map.
     pub hosts: Vec<Address>,
     /// True if the gateway may listen on a non-loopback address without TLS.
     pub insecure: bool,
@@ -239,8 +241,8 @@ fn bootstrap(layers: &Layers) -> Result<Bootstrap, ConfigError> {
     }
 }
 
-/// Checks that the host advertises an address that other nodes can connect to. A host that creates a new cluster must
-/// also be listed in `initial_hosts` under that address.
+/// Checks that the host advertises an address that other nodes can connect to. If the host is creating a new cluster,
+/// also checks that `initial_hosts` contains the advertised address.
 fn check_reachable(listen: &Address, advertise: Option<&Address>, bootstrap: &Bootstrap) -> Result<(), ConfigError> {
     if advertise.is_none() && listen.is_unspecified() {
         return Err(ConfigError::Missing {

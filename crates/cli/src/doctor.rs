@@ -1,10 +1,12 @@
 //! `conclave doctor`: checks this machine and the configuration that a host or gateway would start with.
 //!
-//! Each check is a pure function of a small measurement, so tests can cover every failure without causing it. The code
-//! that takes the measurements is minimal. The command changes nothing: the disk is measured with an unnamed temporary
-//! file that disappears when the process exits.
+//! Each check has two parts: minimal code that takes a measurement, and a pure function that evaluates the measurement.
+//! Tests can therefore cover every failure by passing in a made-up measurement.
 //!
-//! Start with [`Finding`], then the checks: [`machine`], [`disk`], [`folder`], [`port`] and [`peers()`].
+//! The command changes nothing on the machine. The disk check writes to an unnamed temporary file, which disappears
+//! when the process exits.
+//!
+//! Start reading at [`Finding`], then read the checks: [`machine`], [`disk`], [`folder`], [`port`] and [`peers()`].
 
 mod disk;
 mod finding;
@@ -74,8 +76,8 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
         Bootstrap::Found { hosts } => (addresses(hosts, own), Need::NoHosts),
-        // A joining host must reach an existing host only on its first start. After it has joined, the other hosts
-        // contact it.
+        // A host that joins a cluster must reach an existing host only on its first start. On later starts, the other
+        // hosts already know this host and contact it.
         Bootstrap::Join { through } if known.is_none() => (addresses(through, own), Need::AtLeastOneHost),
         Bootstrap::Join { through } => (addresses(through, own), Need::NoHosts),
         Bootstrap::Known => (known.unwrap_or_default(), Need::NoHosts),
@@ -92,7 +94,8 @@ async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
     findings
 }
 
-/// Reports the configuration error and runs only the machine checks.
+/// Returns the findings for a configuration that failed to load: the error itself, and the results of the CPU and
+/// open-file checks.
 fn misconfigured(error: &ConfigError) -> Vec<Finding> {
     let remedy = "correct it; deploy/conclave.toml lists every option";
     vec![Finding::problem("configuration", error.to_string(), remedy), machine::processor(), machine::open_files()]

@@ -1,8 +1,8 @@
 //! Runs the sustained comparison on JetStream, with one stream per queue. A batch is published one message at a time,
 //! and is complete when its last message is acknowledged.
 //!
-//! Clients connect to the server that leads their stream or consumer. An item of 64 KiB is far below the server's limit
-//! for a message, which is 1 MiB.
+//! Clients connect to the server that leads their stream or consumer. The largest items (64 KiB) easily fit within the
+//! NATS limit of 1 MiB per message.
 
 use std::time::Duration;
 
@@ -26,7 +26,8 @@ use crate::cluster::Processes;
 use crate::nats::{ACKS_IN_FLIGHT, CONSUMER, Nats, acknowledge};
 use crate::servers::processes;
 
-/// Timeout for a publish acknowledgement. The client's default of 5 s would cut off the latencies being measured.
+/// Timeout for a publish acknowledgement. With the NATS client's default of 5 s, slower publishes would time out
+/// instead of being measured.
 const PUBLISH_WITHIN: Duration = Duration::from_secs(30);
 /// Delay before a failed consumer restarts.
 const AFTER_FAILURE: Duration = Duration::from_millis(100);
@@ -126,7 +127,8 @@ async fn consume(client: Client, consumer: PullConsumer) {
     }
 }
 
-/// Prefetches messages and keeps several acks in flight, as the receive comparison does.
+/// Receives and acknowledges messages, with prefetching and several acks in flight. The consumers of the NATS receive
+/// benchmark work the same way.
 async fn pull(client: &Client, consumer: &PullConsumer) -> Result<()> {
     let mut messages = consumer.stream().max_messages_per_batch(BATCH).messages().await?;
     let mut acks = FuturesUnordered::new();

@@ -31,8 +31,8 @@ fn ratio(place: usize, batch: Batch, ours: &Sizes, peer: &Sizes) -> Row {
     let ratios = Ratios::of(rates(ours), rates(peer));
     let row = ratio_row("batches: rate", &batch.to_string(), &ratios, others, peer.system);
     match peer.system {
-        // Only the ratio to NATS with an fsync on every write has a target, because only then is NATS as durable as
-        // Conclave.
+        // Only one NATS configuration is as durable as Conclave: the one with an fsync on every write. Only the ratio
+        // to that configuration has a target.
         System::Nats(Fsync::Always) => row.target(Target::AtLeast(1.0)),
         _ => row,
     }
@@ -47,7 +47,7 @@ fn disturbance(turns: &Sizes, place: usize) -> f64 {
     each(turns, place).map(|sent| sent.others * 100.0).fold(0.0, f64::max)
 }
 
-/// Builds a row from the round with the median rate.
+/// Builds the result row of one system for one batch size, from the round with the median rate.
 fn figures(place: usize, batch: Batch, turns: &Sizes) -> Row {
     let mut rounds: Vec<_> = each(turns, place).map(|sent| &sent.phase).collect();
     rounds.sort_by(|a, b| a.rate().total_cmp(&b.rate()));
@@ -67,7 +67,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns one round with `calls` calls for every batch size.
+    /// Returns made-up results of one round, in which `system` completed `calls` calls for every batch size.
     fn turns(system: System, calls: u32) -> Sizes {
         let mut counted = Calls::default();
         (0..calls).for_each(|_| counted.acknowledge(Duration::from_millis(1)));

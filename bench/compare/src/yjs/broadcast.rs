@@ -23,21 +23,23 @@ use super::update::{TYPED, typed};
 pub const PER_SECOND: u32 = 20;
 /// Maximum updates in flight when the writer is not rate-limited.
 pub const WINDOW: usize = 64;
-/// Maximum updates that are due but not yet written. A longer backlog makes the measurement invalid.
+/// Maximum number of updates by which the writer may fall behind its schedule. Falling further behind makes the
+/// measurement invalid.
 const MAX_BEHIND: usize = 256;
 
 /// The rate at which the writer sends updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// [`PER_SECOND`] updates per second. Latency runs from the scheduled send time to the arrival at each reader.
+    /// The writer sends [`PER_SECOND`] updates per second. Latency is the time from an update's scheduled send time to
+    /// its arrival at each reader.
     Steady,
-    /// The writer keeps [`WINDOW`] updates in flight. Latency runs from sending an update until the first reader has
-    /// received it, which also completes the update.
+    /// The writer keeps [`WINDOW`] updates in flight. An update is in flight from when it is sent until the first
+    /// reader has received it, and that time is the update's latency.
     Saturated,
 }
 
-/// Measures one round with one writer and `peers - 1` readers. One operation is one update that reaches one reader,
-/// alone or merged with others.
+/// Measures one round with one writer and `peers - 1` readers. Each update counts as one operation per reader that
+/// receives it, even if the server merged it with other updates.
 pub async fn round(site: &impl Site, document: &str, peers: usize, pace: Pace) -> Result<Round> {
     let address = site.address(document);
     let mut readers = Vec::with_capacity(peers - 1);
@@ -111,8 +113,8 @@ impl Reading {
     }
 }
 
-/// Sends updates at a fixed rate. A separate thread does the timing, because the runtime timer's 1 ms resolution would
-/// dominate the measured latency.
+/// Sends updates at a fixed rate. A separate thread schedules the sends. Tokio's timer has a resolution of only 1 ms,
+/// and its error would dominate the measured latency.
 async fn steadily(mut writer: Writer, begun: Instant, tally: Tally) -> Result<Tally> {
     let until = tally.span.until;
     let (told, mut ticks) = mpsc::channel(MAX_BEHIND);

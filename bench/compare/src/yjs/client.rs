@@ -16,7 +16,8 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::update::{Held, Reader, put_bytes, put_number};
 
-/// Kept small because each of the thousand clients allocates it, even when idle.
+/// Size of each client's read buffer. The buffer is small, because up to a thousand clients each allocate one, even
+/// when idle.
 const READ_BUFFER_BYTES: usize = 32 << 10;
 /// A server that sends nothing to a waiting client for this long counts as hung.
 pub const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -23,7 +23,8 @@ use super::sites::Site;
 use crate::cluster::Processes;
 
 const ROOM: &str = "compare";
-/// Number of leader changes. After each, the document is opened once on the new leader.
+/// Number of times that the benchmark changes the room's leader, to measure opening a document that is not in memory.
+/// The document is opened once on each new leader.
 const COLD: usize = 3;
 const COLD_WITHIN: Duration = Duration::from_secs(120);
 const IDLE_ROOM: &str = "idle";
@@ -31,7 +32,7 @@ pub const IDLE_DOCUMENTS: usize = 1_000;
 pub const IDLE_BYTES: usize = 100 << 10;
 /// Number of documents that are written or opened concurrently.
 const AT_ONCE: usize = 8;
-/// Wait between opening the last document and measuring memory.
+/// Time to wait after opening the last document, before memory is measured.
 const SETTLE: Duration = Duration::from_secs(5);
 
 pub struct Ours {
@@ -39,7 +40,8 @@ pub struct Ours {
     token: String,
 }
 
-/// Memory used by open idle documents, in MiB: the maximum over the hosts, and per process.
+/// Memory that open idle documents add, in MiB. `added` has the increase of each process, and `host` the largest
+/// increase of any host.
 #[derive(Debug, Clone)]
 pub struct Memory {
     pub host: f64,
@@ -63,7 +65,7 @@ impl Ours {
         }
     }
 
-    /// Replays the editing trace over gRPC, with one reader.
+    /// Replays the recorded editing trace through Conclave's gRPC API, while one other client reads the updates.
     pub async fn grpc(&self, paper: &Paper) -> Result<Round> {
         document::paper_round(&self.bench, "grpc", 1, paper.updates.clone()).await
     }
@@ -88,7 +90,8 @@ impl Ours {
         Ok(Round { latency_us: tally.latency_us, used: used.context("nothing was opened")? })
     }
 
-    /// Measures the memory cost of open documents: writes them, restarts all hosts, then opens each with one client.
+    /// Measures the memory cost of open documents. Writes the documents, restarts all hosts to clear their memory, and
+    /// then opens each document with one client.
     pub async fn memory(&mut self) -> Result<Memory> {
         self.write_idle_documents().await?;
         for host in 0..HOSTS {

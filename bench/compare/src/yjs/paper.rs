@@ -1,4 +1,5 @@
-//! Replays the recorded editing trace of a paper edit by edit, and measures opening the resulting document.
+//! Replays the recorded edits with which an author wrote an academic paper, one edit at a time. Also measures how long
+//! clients take to open the resulting document.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +17,8 @@ use super::client::{Address, Client, SILENCE_TIMEOUT, Writer};
 use super::sites::Site;
 use super::update::Held;
 
-/// Maximum updates in flight. Without a limit Hocuspocus stalls: it merges the updates of one event loop iteration in
-/// quadratic time, 8 s for 16,000 updates.
+/// Maximum number of updates in flight. Without a limit, Hocuspocus stalls. Hocuspocus merges all updates that arrive
+/// in one event loop iteration, and the merge takes quadratic time: 8 s for 16,000 updates.
 pub const WINDOW: usize = 1_000;
 pub const CLIENTS_AT_ONCE: usize = 50;
 const LONGEST_REPLAY: Duration = Duration::from_secs(180);
@@ -28,7 +29,8 @@ const BATCH: usize = 128;
 #[derive(Clone)]
 pub struct Paper {
     pub updates: Arc<Vec<Bytes>>,
-    /// Number of characters inserted plus deleted so far (`Held::units`), after each update of the trace.
+    /// Running total of inserted plus deleted characters (`Held::units`), with one element for each update of the
+    /// editing trace.
     ends: Arc<Vec<u64>>,
     end: Held,
 }
@@ -44,7 +46,8 @@ impl Paper {
         Ok(Paper { updates, ends: Arc::new(ends), end: held })
     }
 
-    /// Returns the content counts of a reader that has received the whole trace.
+    /// Returns the Yjs clock and the number of deleted characters that a reader has after it has received the whole
+    /// editing trace.
     pub fn end(&self) -> Held {
         self.end
     }
@@ -54,7 +57,8 @@ impl Paper {
     }
 }
 
-/// Replays the trace and measures until one reader has received the last update. Returns that reader, still connected.
+/// Replays the editing trace, and measures the time until one reader has received the last update. Also returns the
+/// reader's client, which is still connected.
 pub async fn replay(site: &impl Site, document: &str, paper: &Paper) -> Result<(Round, Client)> {
     let address = site.address(document);
     let reader = Client::open(&address).await?;

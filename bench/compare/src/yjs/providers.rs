@@ -1,4 +1,5 @@
-//! Runs the steady [`broadcast`](super::broadcast) workload with unmodified y-websocket providers in one Node process.
+//! Runs the fixed-rate [`broadcast`](super::broadcast) workload with the real y-websocket client library. All the
+//! clients (Yjs providers) run in one Node process.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -36,8 +37,8 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     ensure!(ready.as_deref() == Some("ready"), "the providers' process ended");
 
     let mut processes = site.processes().await?;
-    // The first entry is the load generator. In this workload the Node process generates the load, so measure it
-    // instead of this program.
+    // The first entry of `processes` is the load generator, normally this program. In this workload the Node process
+    // generates the load, so measure the Node process instead.
     processes[0].1 = node.id().context("the providers' process ended")?;
     let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
     let mut used = Probe::usage_during_round(&[], processes, 0, &tally).await?;

@@ -11,7 +11,8 @@ use super::sites::Kit;
 use super::work::{Figure, MEMORY, MEMORY_GOAL, System, Work, memory_workload_label};
 use crate::comparison::Turns;
 
-/// Returns the ratios and Conclave's absolute targets first, then all measurements of every system.
+/// Returns all result rows. The ratios of Conclave to the other servers come first, followed by Conclave's results that
+/// have fixed targets. The measurements of each system come last.
 pub fn rows(ours: &Turns<System, Turn>, peers: &[Turns<System, Turn>], kit: &Kit) -> Vec<Row> {
     let works: Vec<Work> = ours.turns[0].rounds.iter().map(|(work, _)| *work).collect();
     let mut rows = Vec::new();
@@ -84,7 +85,8 @@ fn memory(measured: Vec<&Memory>) -> Option<Row> {
     Some(Row::new(MEMORY, &memory_workload_label(), value, "MiB").detail(each.join(" | ")).target(MEMORY_GOAL))
 }
 
-/// Builds the throughput and per-operation cost rows of one system for one workload, from the median round.
+/// Builds the result rows of one system for one workload: throughput and cost per operation. The values come from the
+/// median round.
 fn figures(work: Work, turns: &Turns<System, Turn>, kit: &Kit) -> Vec<Row> {
     let figure = work.figures()[0];
     let mut all: Vec<&Round> = rounds(turns, work).collect();

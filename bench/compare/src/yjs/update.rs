@@ -1,11 +1,11 @@
-//! Parses Yjs updates just enough to count their content, and generates the updates of a typing client.
+//! Parses Yjs updates just enough to count their characters, and generates the updates of a typing client.
 //!
-//! Servers may merge updates, so progress is measured by content: the clock of the one typing client, and the number of
-//! deleted characters.
+//! A server may merge updates, so counting updates would not show how much a reader has received. The benchmark tracks
+//! two numbers instead: the Yjs clock of the only typing client, and the number of deleted characters.
 
 use anyhow::{Context, Result, bail};
 
-/// Yjs client id of the typing client. Below 128, so that it encodes as one byte.
+/// Yjs client id of the typing client. The id is below 128, so its variable-length encoding takes one byte.
 const TYPIST: u8 = 1;
 /// Number of characters that each update inserts.
 pub const TYPED: u64 = 9;
@@ -21,7 +21,7 @@ const HAS_RIGHT: u64 = 0x40;
 const HAS_KEY: u64 = 0x20;
 const KIND: u64 = 0x1f;
 
-/// Amount of content received from the one typing client.
+/// Counts of the text that a reader has received. Only one client writes to the document, so one Yjs clock is enough.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     /// The Yjs clock that the typing client has reached in the updates received so far.
@@ -52,7 +52,8 @@ impl Held {
         Ok(())
     }
 
-    /// Returns inserted plus deleted characters, a number that grows with every update.
+    /// Returns the number of inserted characters plus the number of deleted characters. The sum measures progress,
+    /// because every update increases it.
     pub fn units(self) -> u64 {
         self.clock + self.deleted
     }

@@ -36,7 +36,7 @@ pub enum Work {
     Cold,
 }
 
-/// Names that select workloads on the command line; each selects one or more.
+/// Names of the workload groups that the command line can select. Each group contains one or more workloads.
 pub const GROUPS: [&str; 6] = ["steady", "saturated", "paper", "open", "providers", "memory"];
 
 /// Workloads that are compared between systems, in the order they run.
@@ -143,8 +143,8 @@ impl Work {
         }
     }
 
-    /// Returns the metrics that are compared with other servers. The first metric also determines which round is the
-    /// median.
+    /// Returns the metrics by which this workload is compared with other servers. The rounds are ranked by the first
+    /// metric to find the median round.
     pub fn figures(self) -> &'static [Figure] {
         match self {
             Work::Steady { .. } | Work::Providers => &[Figure::P50, Figure::P99],
@@ -164,7 +164,7 @@ impl Work {
 
     /// True if `system` can run this workload.
     pub fn suits(self, system: System) -> bool {
-        // Hocuspocus needs its own provider instead of y-websocket's.
+        // The `Providers` workload uses the y-websocket client library, which does not work with a Hocuspocus server.
         !(self == Work::Providers && system == System::Hocuspocus)
     }
 
@@ -180,7 +180,7 @@ impl Work {
         }
     }
 
-    /// Returns the target for the ratio of Conclave's result to that of `peer`.
+    /// Returns the target, if any, for Conclave's result divided by the result of the other server `peer`.
     pub fn gate(self, figure: Figure, peer: System) -> Option<Target> {
         match (self, figure, peer) {
             (_, Figure::Rate, System::Before) => Some(before::RATE),
@@ -195,7 +195,8 @@ impl Work {
         }
     }
 
-    /// Returns the absolute target for Conclave, if the workload has one.
+    /// Returns the fixed target for Conclave's own result, if the workload has one. Unlike the target from `gate`, it
+    /// is not a ratio to another server.
     pub fn goal(self) -> Option<Target> {
         match self {
             Work::Grpc => Some(Target::AtLeast(60_000.0)),

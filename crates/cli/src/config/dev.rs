@@ -1,5 +1,5 @@
-//! Configuration of `conclave dev`. It comes from flags only, because a local cluster shares no settings with other
-//! nodes.
+//! Configuration of `conclave dev`. The configuration comes only from flags, not from a file or the environment,
+//! because a local cluster shares no settings with other nodes.
 
 use std::path::PathBuf;
 

@@ -132,7 +132,7 @@ fn unknown_key(section: Section, name: &str, place: Source) -> ConfigError {
     }
 }
 
-/// Builds the error for an invalid value, hiding the value if it is a secret.
+/// Builds the error for an invalid option value. The error omits the value if the option is the secret cluster token.
 fn invalid(spec: &Spec, text: &str, place: Source, rule: Rule) -> ConfigError {
     let secret = std::ptr::eq(spec, &options::CLUSTER_TOKEN);
     let value = if secret { "(hidden)".to_owned() } else { format!("{text:?}") };
@@ -165,9 +165,9 @@ fn describe_toml_type(kind: Kind) -> Rule {
     words.to_owned()
 }
 
-/// True for a variable injected by Kubernetes, which is ignored instead of rejected. Kubernetes sets variables for each
-/// service of the namespace, so a service called `conclave-host` produces `CONCLAVE_HOST_SERVICE_HOST` and similar
-/// names.
+/// True if Kubernetes set this environment variable. Kubernetes sets variables for each service of the namespace: a
+/// service called `conclave-host` produces `CONCLAVE_HOST_SERVICE_HOST` and similar names. These names look like
+/// misspelt Conclave options, but must be ignored instead of rejected.
 fn is_service_link(name: &str) -> bool {
     let after_port = |rest: &str| rest.is_empty() || rest.starts_with('_');
     name == "SERVICE_HOST"

@@ -1,7 +1,10 @@
-//! Defines all configuration options. Each entry fully describes one option, and the loader reads values through it.
+//! Defines all configuration options. Each option has one `Spec`, which the configuration loader uses to read the
+//! option's value.
 //!
-//! An option's file key is `[section] name`, its variable is `CONCLAVE_SECTION_NAME`, and its flag is given in the
-//! entry.
+//! An option can be set in three ways:
+//! - in the TOML file, as `name` under `[section]`;
+//! - by the environment variable `CONCLAVE_SECTION_NAME`;
+//! - by the command-line flag that its `Spec` names.
 
 /// A table of the configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,8 +110,8 @@ pub fn find(section: Section, name: &str) -> Option<&'static Spec> {
     ALL.into_iter().find(|spec| spec.section == section && spec.name == name)
 }
 
-/// Returns the option that the user most likely meant by `name` in `section`: an option with that name in another
-/// section, or else the most similar option in this section.
+/// Returns the option that the user most likely meant by the unknown `name` in `section`. Prefers an option with
+/// exactly that name in another section. If there is none, returns the option in `section` with the most similar name.
 pub fn nearest(section: Section, name: &str) -> &'static Spec {
     let name = name.to_lowercase();
     let misplaced = ALL.into_iter().find(|spec| spec.name == name || spec.flag.replace('-', "_") == name);

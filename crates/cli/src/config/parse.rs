@@ -10,27 +10,28 @@ use conclave_types::limits::MAX_SHARDS;
 
 use super::Address;
 
-/// Maximum number of addresses in a list. A few are enough to find a cluster, and `initial_hosts` is written by hand.
+/// Maximum number of addresses in a host list. The limit is generous: a node needs only a few addresses to find its
+/// cluster, and operators write the `initial_hosts` list by hand.
 const MAX_LISTED_HOSTS: usize = 64;
 const MAX_ZONE_CHARACTERS: usize = 63;
-/// Maximum length of a token audience. It fits a URL, which many token issuers use as the audience. A whole token is
-/// limited to 8 KiB.
+/// Maximum length of the name that tokens must have in their `aud` (audience) claim. The limit is large enough for a
+/// URL, which many token issuers use as the audience. The audience must also fit in a token of at most 8 KiB.
 const MAX_AUDIENCE_CHARACTERS: usize = 255;
-/// Allowed range of the Raft heartbeat interval and election timeouts. Shorter timers would fire needlessly. Longer
-/// ones would not detect a lost host within a minute.
+/// Allowed range of the Raft heartbeat interval and election timeouts. Timers below this range would fire needlessly.
+/// With timers above this range, detecting a lost host would take more than a minute.
 const TIMING_RANGE_MS: std::ops::RangeInclusive<u64> = 10..=60_000;
 
 /// Maximum interval between automatic document versions. With a longer interval, one version would mix the edits of
 /// several days.
 const MAX_VERSION_INTERVAL_S: u64 = 24 * 60 * 60;
-/// Allowed number of entries between Raft log compactions. With fewer, the log would be compacted almost constantly.
-/// With more, replaying the log would take too long.
+/// Allowed range for the number of entries between Raft log compactions. Below this range, the log would be compacted
+/// almost constantly. Above this range, replaying the log would take too long.
 const COMPACT_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 100..=10_000_000;
 /// Allowed number of entries to keep after a Raft log compaction. If fewer were kept, a follower that lags by just one
 /// heartbeat could no longer catch up from the log and would need a snapshot.
 const KEEP_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 10..=10_000_000;
 
-/// Description of the valid values, phrased to follow "must be".
+/// Description of an option's valid values. An error message prints the description after the words "must be".
 pub type Rule = String;
 
 pub fn address(text: &str) -> Result<Address, Rule> {
@@ -83,7 +84,8 @@ pub fn timing(text: &str) -> Result<Duration, Rule> {
     ms.map(Duration::from_millis).ok_or_else(|| format!("milliseconds from {least} to {most}"))
 }
 
-/// Parses seconds; 0 gives `None`.
+/// Parses the interval between automatic document versions, in seconds. Returns `None` for 0, which disables automatic
+/// versions.
 pub fn version_interval(text: &str) -> Result<Option<Duration>, Rule> {
     match text.parse() {
         Ok(0) => Ok(None),

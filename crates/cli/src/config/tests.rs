@@ -276,8 +276,8 @@ fn uncommented_sample_is_valid_for_host_and_gateway() {
 
 #[test]
 fn sample_configuration_matches_the_committed_one() {
-    // Read the path at run time instead of with `env!`. If checkouts share a target directory, this test may have been
-    // compiled in another checkout.
+    // Read the package's path at run time, not at compile time with `env!`. If checkouts share a target directory, the
+    // compile-time path may point to another checkout.
     let package = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let path = Path::new(&package).join("../../deploy/conclave.toml");
     if std::env::var_os("CONCLAVE_REWRITE").is_some() {

@@ -12,8 +12,8 @@ const GIB: u64 = 1 << 30;
 const SYNCS: usize = 48;
 const BLOCK: [u8; 4 << 10] = [7; 4 << 10];
 
-/// Sync time that is too short for any real disk. A faster sync means that the folder is in memory, or that its file
-/// system ignores syncs.
+/// Sync time that is too short for any real disk. If syncs are faster than this, either the data folder is in memory or
+/// its file system ignores syncs.
 const IMPLAUSIBLY_FAST: Duration = Duration::from_micros(5);
 /// Median sync time that triggers a warning, because it noticeably delays every write to a room.
 const SLOW: Duration = Duration::from_millis(20);
@@ -21,8 +21,8 @@ const SLOW: Duration = Duration::from_millis(20);
 /// timeout and be mistaken for a dead one.
 const TOO_SLOW: Duration = Duration::from_millis(200);
 
-/// Free disk space below which a problem is reported. A host exits when its disk is full, and the Raft log alone may
-/// take 256 MiB before it is compacted.
+/// Free disk space below which `conclave doctor` reports a problem. A host exits when its disk is full. The Raft log
+/// alone may take 256 MiB before it is compacted.
 const MIN_FREE_BYTES: u64 = GIB;
 const GOOD_FREE_BYTES: u64 = 10 * GIB;
 

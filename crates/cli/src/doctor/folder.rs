@@ -1,7 +1,7 @@
 //! Checks that the host can start in its data folder with the given configuration.
 //!
-//! The check calls the cluster's own startup code in a way that writes nothing. If the folder has no host identity file
-//! yet, the check only looks for unrelated files in it.
+//! The check reuses the host's startup code, but writes nothing. A host stores an identity file in its data folder on
+//! its first start. If that file does not exist yet, the check only verifies that the folder has no unrelated files.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,12 @@ use conclave_cluster::{DataFolder, FolderError, Origin};
 use super::finding::Finding;
 use crate::config::{Address, Bootstrap, HostConfig};
 
-/// Files and folders that an otherwise empty data folder may contain. They can exist before the host's first start, or
-/// after a first start that was interrupted.
+/// Files and folders that are ignored when checking that a data folder is empty. The file system creates `lost+found`,
+/// and an interrupted first start of the host can leave `conclave-identity.new`.
 const IGNORED_ENTRIES: [&str; 2] = ["lost+found", "conclave-identity.new"];
 
-/// Checks the data folder. If a host has used the folder before, also returns the addresses of the other hosts that
-/// created the cluster with it.
+/// Checks the data folder. If a host has used the folder before, also returns the addresses of the cluster's other
+/// initial hosts, as recorded in the folder.
 pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
     let path = config.data.display();
     match open(config) {
@@ -31,7 +31,8 @@ pub fn look(config: &HostConfig) -> (Finding, Option<Vec<String>>) {
             };
             (known(&path.to_string(), folder.condemned()), Some(others))
         }
-        // The error text already says what was expected and how to fix it.
+        // The error message already says what was expected and how to fix the problem, so the finding needs no advice
+        // of its own.
         Err(error) => (Finding::problem("data folder", error.to_string(), "the host does not start in it"), None),
     }
 }

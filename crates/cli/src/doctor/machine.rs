@@ -8,11 +8,11 @@ use super::finding::Finding;
 
 const MIB: u64 = 1 << 20;
 
-/// Memory size below which a problem is reported. The store takes up to 300 MiB, and replicas, documents and streams
-/// need the rest.
+/// Memory size below which `conclave doctor` reports a problem. RocksDB takes up to 300 MiB, and replicas, documents
+/// and streams need the rest of this minimum.
 const MIN_MEMORY_BYTES: u64 = 512 * MIB;
-/// Memory size below which a warning is reported. The default settings assume a 1 GiB machine, of which the operating
-/// system uses a part.
+/// Memory size below which `conclave doctor` reports a warning. The default settings assume a 1 GiB machine. This
+/// threshold is lower than 1 GiB, because the operating system takes part of the memory.
 const GOOD_MEMORY_BYTES: u64 = 900 * MIB;
 
 /// Open-file limit below which a problem is reported. A few hundred SST files on a host, or a few hundred clients on a
@@ -28,7 +28,7 @@ struct Memory {
     available_bytes: u64,
 }
 
-/// Checks that the CPU has the instructions that the store is compiled for.
+/// Checks that the CPU supports the instructions that RocksDB is compiled to use.
 pub fn processor() -> Finding {
     check_processor(&missing_instructions())
 }
@@ -65,7 +65,8 @@ fn check_processor(missing: &[&str]) -> Finding {
     Finding::problem("processor", found, "use another machine, or let the virtual machine see its processor")
 }
 
-/// Parses `/proc/meminfo` and the cgroup limit. `container` is a number of bytes, or a word such as `max` for no limit.
+/// Parses the text of `/proc/meminfo` (`system`) and of the cgroup memory limit (`container`). The limit is a number of
+/// bytes, or a word such as `max` for no limit.
 fn read_memory(system: &str, container: Option<&str>) -> Option<Memory> {
     let bytes = |key: &str| {
         let line = system.lines().find_map(|line| line.strip_prefix(key))?;

@@ -1,8 +1,8 @@
 //! Checks the hosts named in the configuration: reachability, cluster membership, protocol version and clock offset.
 //!
-//! The check performs the normal handshake between hosts, whose response has all of this information. It does not send
-//! the local clock's time in the handshake. Hosts follow the median of the times that they recently received, and this
-//! process must not shift that median.
+//! The check sends each host the normal host-to-host handshake, and reads all four facts from the response. Unlike a
+//! real host, the check does not send its own clock's time in the handshake. Each host uses the median of the times
+//! that it recently received as a reference, and a time from `conclave doctor` could shift that median.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -22,10 +22,11 @@ use super::finding::Finding;
 /// Timeout for a probe of an address that may be down or belong to another program.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Clock offset that is reported as a problem. A new leader starts its timestamps at most this far from the median of
-/// the hosts' clocks. A host with a larger offset cannot use its own time, and is a poor leader.
+/// Clock offset that is reported as a problem. A new shard leader starts its log timestamps within this distance of the
+/// median of all hosts' clocks. A host whose clock is further off cannot use its own time for these timestamps, and so
+/// makes a poor leader.
 const FAR_MS: i64 = 1_000;
-/// Clock offset that triggers a warning; synchronised clocks never drift this far apart.
+/// Clock offset that triggers a warning. Clocks that are synchronised never drift this far apart.
 const UNSTEADY_MS: i64 = 200;
 
 /// The result of probing one host.
@@ -161,8 +162,8 @@ pub fn check_clocks(peers: &[Peer]) -> Option<Finding> {
     Some(Finding::ok("clock", format!("within {UNSTEADY_MS} ms of the hosts' that answered")))
 }
 
-/// Returns the median clock offset, or `None` if no host reported its clock. The local clock is included with offset 0.
-/// Of two middle values, the one closer to 0 is chosen.
+/// Returns the median clock offset of the hosts and the local clock, whose offset is 0. For an even number of clocks,
+/// returns whichever middle value is closer to 0. Returns `None` if no host reported its clock.
 fn median(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
     let mut readings: Vec<i64> = ahead_ms.chain([0]).collect();
     readings.sort_unstable();
