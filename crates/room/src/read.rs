@@ -29,7 +29,7 @@ pub use requests::*;
 pub use rooms::*;
 pub use versions::*;
 
-/// Returns the applied clock of the shard, or 0 before the first entry.
+/// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.
 pub fn clock(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Timestamp, TableError> {
     Ok(ShardHeader::load(reads, &Keys::new(group))?.clock)
 }
@@ -39,9 +39,9 @@ pub fn backlog(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Bac
     Ok(ShardHeader::load(reads, &Keys::new(group))?.backlog)
 }
 
-/// Loads a record that another key refers to, such as the header of a queue or document that was found by name. The
-/// record may be missing only while the room's data is being purged, because the purge deletes it before the key that
-/// refers to it.
+/// Loads a record that another key refers to, such as the header of a queue or document that was found by name. A
+/// missing record is an error unless the room is being deleted. Deleting a room removes the record before the key that
+/// refers to the record.
 fn named<T: Record>(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

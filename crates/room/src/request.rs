@@ -1,7 +1,8 @@
 //! Deduplicates unary calls by request id: for 10 minutes, a retry gets the outcome of the first call.
 //!
-//! The outcome is stored with the request's target: kind of operation, slot, room, and queue or document name. Reusing
-//! the id for another operation or another queue is refused, because the stored outcome would be misleading.
+//! With the outcome, the shard stores what the request changed: the kind of operation, the slot, the room, and the
+//! queue or document name. The shard refuses a request that reuses the id for another operation or another queue. The
+//! stored outcome belongs to the first request and would mislead the second caller.
 
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
@@ -22,21 +23,21 @@ struct StoredRequest {
     outcome: Bytes,
 }
 
-/// Stored form of an operation's kind and target.
+/// Identifies what a request changed. Stored with the outcome, to detect the reuse of a request id for something else.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredTarget {
     kind: u8,
     slot: u64,
     /// Number of the room, or 0 for a room that is being created.
     room: u64,
-    /// Name of the queue, the document or the room being created. Empty if the target is an existing room. The name is
-    /// stored because item numbers repeat across queues, so a result from one queue could be mistaken for a result from
-    /// another.
+    /// Name of the queue, of the document, or of the room being created. Empty if the target is an existing room.
+    /// Different queues use the same item numbers. Without the name, a stored result for one queue could be mistaken
+    /// for a result for another queue.
     name: Bytes,
 }
 
 impl StoredTarget {
-    /// Returns none for operations whose outcome is never stored.
+    /// Returns `None` for operations whose outcome is never stored for retries.
     fn of(operation: &Operation) -> Option<StoredTarget> {
         StoredTarget::new(operation.kind()?, operation.target())
     }
@@ -54,7 +55,7 @@ impl StoredTarget {
 
 impl Record for StoredRequest {
     const NAME: &'static str = "kept request";
-    /// Version 2 added the name of the request's target.
+    /// Format version 2 added the name of the queue, document or new room that the request changes.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -95,7 +96,7 @@ pub(crate) fn run(
     Ok(outcome)
 }
 
-/// Returns the stored outcome of a push to a document with this request id, if any.
+/// Returns the stored outcome of the document push that used this request id, if any.
 pub(crate) fn push_outcome(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

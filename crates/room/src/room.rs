@@ -1,11 +1,12 @@
-//! Defines the records of a room, which is the unit of collaboration and of ordering.
+//! Defines the records of a room. A room is a workspace whose changes are totally ordered.
 //!
 //! ```text
 //! create → Active → delete → Deleting → (purge, in steps) → gone
 //! ```
 //!
-//! The fields that every command touches (state, revision, counters) are in a small header. User-defined labels (up to
-//! half a mebibyte) are in a separate record, so a send does not rewrite them.
+//! The fields that every command touches (state, revision, counters) are in a small header record. User-defined labels
+//! can take up to half a mebibyte. The labels are in a separate record, so that sending a queue item does not rewrite
+//! them.
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -30,7 +31,7 @@ pub enum RoomState {
 pub(crate) struct RoomHeader {
     pub state: RoomState,
     pub revision: Revision,
-    /// The revision of the last update of the room itself.
+    /// Revision at which the room's own metadata, annotations or retention limits were last set.
     pub etag: u64,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
@@ -38,10 +39,10 @@ pub(crate) struct RoomHeader {
     pub queues: u32,
     /// Number of existing queues that count towards the room's limit.
     pub live_queues: u32,
-    /// Number of deleted queues whose headers are still stored.
+    /// Number of deleted queues whose header records have not been removed yet.
     pub deleted_queues: u32,
-    /// Highest item number issued by any deleted queue. New queues continue from this number, so a delivery from a
-    /// deleted queue is never mistaken for a delivery from a new queue.
+    /// Highest item number issued by any deleted queue. A new queue numbers its items from here on. A late ack for an
+    /// item of a deleted queue therefore never matches an item of a new queue.
     pub last_item: u64,
     /// Number of documents ever created, which is also the newest document's number.
     pub documents: u32,
@@ -54,7 +55,7 @@ const STATE_DELETING: u8 = 2;
 
 impl Record for RoomHeader {
     const NAME: &'static str = "room header";
-    /// Version 2 added the document counts.
+    /// Format version 2 added the fields `documents` and `live_documents`.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
@@ -69,8 +70,8 @@ impl Record for RoomHeader {
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
-        // These trailing fields are omitted if every queue ever created still exists and counts towards the queue
-        // limit. Records written by older versions lack them too.
+        // Omit the last three fields in the common case: no queue was ever deleted, and every queue counts towards the
+        // room's queue limit. Records written by older releases also lack these fields.
         if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) {
             writer.varint(self.live_queues.into());
             writer.varint(self.last_item);
@@ -150,7 +151,7 @@ pub(crate) fn read_labels(reader: &mut Reader) -> Result<Labels, TableError> {
     (0..count).map(|_| Ok((reader.text()?, reader.text()?))).collect()
 }
 
-/// Stored as the value of the key that maps a room's name to its number.
+/// A room number is stored under the room's name, so that a room can be looked up by name.
 impl Record for RoomNumber {
     const NAME: &'static str = "room directory";
 

@@ -8,12 +8,13 @@
 //!                                 └─┘ frame · retry · attach (attachment + 1)
 //! ```
 //!
-//! A frame is applied only if its sequence number is above the last one, so frames are never reordered. A resent frame
-//! gets its stored outcome. If no outcome is stored, the frame was refused before it reached the log. Outcomes are
-//! stored until the client acknowledges them, with one key for all outcomes of a session in one log entry.
+//! A frame is applied only if its sequence number is above that of the last applied frame, so frames are never
+//! reordered. A resent frame gets the stored outcome of the original. If a resent frame has no stored outcome, the
+//! original was refused before it reached the Raft log. Outcomes are stored until the client acknowledges them. All of
+//! a session's outcomes from one log entry share one key.
 //!
-//! The session record exists until `Advance` removes it, so a client that resumes slightly too late still finds its
-//! session.
+//! An expired session keeps its record until an `Advance` command runs the expiry timer. A client that resumes slightly
+//! too late therefore still finds its session.
 
 pub(crate) mod attach;
 pub(crate) mod expire;
@@ -31,31 +32,33 @@ use crate::{SessionFrame, TableError, Tables};
 
 pub(crate) use kept::{CurrentEntryOutcomes, OutcomeRange};
 
-/// Number of stored outcomes above which the oldest are dropped as if acknowledged. This is twice the number of
-/// unacknowledged frames that the host allows. The margin is needed because all outcomes of one log entry share a key
-/// and are dropped together.
+/// Maximum number of outcomes that a session stores for retries. Above this number, the oldest outcomes are dropped as
+/// if the client had acknowledged them. All outcomes of one log entry share a key and are dropped together, which can
+/// drop more than the excess. To leave a margin, the limit is twice the number of unacknowledged frames that the host
+/// allows.
 const MAX_STORED_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SessionRecord {
     pub owner: ParticipantName,
-    /// Number of the session's current stream, which increases with each resume. Frames from streams with lower numbers
-    /// are refused.
+    /// Number of the session's current stream. The number increases each time the client resumes the session. Frames
+    /// from streams with lower numbers are refused.
     pub attachment: AttachmentNumber,
     /// Number of the newest stream that sent a durable frame. A client may resume with the token of this stream or of
-    /// any later one. Older tokens stay valid until a newer stream sends a frame, because the Welcome reply with the
-    /// newer token may have been lost.
+    /// any later stream. The client may never have received a later stream's token, because the Welcome reply that
+    /// carries the token can be lost.
     pub used: AttachmentNumber,
-    /// The highest sequence of a durable frame.
+    /// Highest sequence number among the durable frames applied so far.
     pub last: Sequence,
-    /// The client has received every durable reply up to this sequence number.
+    /// The client has received the replies to all durable frames up to this sequence number.
     pub acknowledged: Sequence,
     /// Time of the last durable frame or attach.
     pub active: Timestamp,
-    /// Deadline of the session's expiry timer. New frames do not move the timer. If it fires before the session has
-    /// expired, it is set again.
+    /// Deadline of the session's expiry timer. New frames do not move the timer. If the timer fires while the session
+    /// is still active, the timer is set again for a later time.
     pub due: Timestamp,
-    /// Sequence ranges of the stored outcomes, one per key, oldest first.
+    /// Sequence numbers of the outcomes that are stored for retries, oldest first. Each range covers the outcomes from
+    /// one log entry.
     pub kept: Vec<OutcomeRange>,
 }
 

@@ -1,8 +1,10 @@
 //! Presents the shard's state to a batch of log entries: the stored data plus the batch's changes so far.
 //!
-//! Records that many commands touch (shard, room, queue, document and log headers, clocks and session records) are
-//! cached in decoded form and encoded once per entry. All other writes go directly to the overlay. The cache and the
-//! overlay both support savepoints. A command's effects and revisions count only if the command is not rolled back.
+//! The batch collects its writes in an in-memory buffer, the overlay. Records that many commands touch are cached in
+//! decoded form, and are encoded into the overlay once per log entry. These records are the shard, room, queue,
+//! document and message log headers, the Yjs clocks and the session records. All other writes go directly to the
+//! overlay. The cache and the overlay both support savepoints. Rolling a command back also discards the effects that it
+//! emitted and the revisions that it allocated.
 
 mod effects;
 mod records;
@@ -40,13 +42,13 @@ pub(crate) struct State<'a> {
     pub endings: Endings,
     endings_saved: Endings,
     records: Records,
-    /// Outcomes of this entry, by session.
+    /// Outcomes of the commands applied so far in the current log entry, by session.
     open_outcomes: BTreeMap<(RoomUid, SessionId), CurrentEntryOutcomes>,
     effects: Effects,
     /// Participant and session on whose behalf the current command runs.
     actor: Actor,
-    /// True if a client on this node waits for the entry's outcomes. If false, data needed only for replies is not
-    /// read.
+    /// True if a client on this node waits for the outcomes of the current log entry. If no client waits, applying the
+    /// entry skips reading data that only the replies need.
     pub is_awaited: bool,
     /// Feature level at which the current entry is applied.
     pub level: FeatureLevel,
@@ -83,7 +85,8 @@ impl<'a> State<'a> {
         self.shard.clock = self.shard.clock.max(stamp.time);
     }
 
-    /// Flushes the entry's changes into the overlay and returns the entry's effects.
+    /// Writes the log entry's cached changes to the batch's write buffer (the overlay), and returns the entry's
+    /// effects.
     pub fn end_entry(&mut self) -> Result<Vec<Effect>, TableError> {
         self.flush();
         self.overlay.put(self.keys.shard(), self.shard.encode());
@@ -127,19 +130,22 @@ impl<'a> State<'a> {
         self.effects.discard_command_effects();
     }
 
-    /// Accepts the current command's changes and effects. Changes until the next savepoint cannot be rolled back.
+    /// Accepts the current command's changes and effects. After this call, no change can be rolled back until a new
+    /// savepoint is opened.
     pub fn keep(&mut self) {
         self.overlay.keep();
         self.records.keep();
         self.effects.commit_command_effects(&self.actor);
     }
 
-    /// Begins work that cannot be refused, so no savepoint is opened.
+    /// Begins a change without opening a savepoint. Use this only for a change that cannot be refused, because the
+    /// change cannot be rolled back.
     pub fn begin_without_savepoint(&mut self) {
         self.effects.discard_command_effects();
     }
 
-    /// Writes all cached records to the overlay and clears the cache, so that overlay scans see every change.
+    /// Writes all cached records to the batch's write buffer (the overlay) and clears the cache. Scans bypass the
+    /// cache, so they see changes to cached records only after this call.
     pub fn settle(&mut self) {
         self.flush();
         self.records.clear();
@@ -148,8 +154,8 @@ impl<'a> State<'a> {
     fn flush(&mut self) {
         let State { keys, overlay, records, .. } = self;
         for ((room, session), open) in std::mem::take(&mut self.open_outcomes) {
-            // The session record was cached when its outcome was added. It is missing only if the room was purged since
-            // then.
+            // Adding an outcome also put the session's record in the cache. The record can be missing only if the room
+            // was purged later in this log entry.
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
@@ -211,7 +217,7 @@ impl<'a> State<'a> {
         self.effects.emit(change);
     }
 
-    /// Marks a queue as changed, so watchers get its sizes at the end of the entry.
+    /// Marks a queue as changed. At the end of the log entry, watchers get the item counts of each marked queue.
     pub fn queue_changed(&mut self, room: RoomUid, queue: QueueNumber) {
         self.effects.queue_changed(room, queue);
     }
@@ -221,7 +227,7 @@ impl<'a> State<'a> {
         Effect::Changed(Change { room, revision, time: self.clock(), participant, session, kind })
     }
 
-    /// Returns the outcomes that the current entry has produced for a session so far.
+    /// Returns the outcomes of one session's commands that were applied so far in the current log entry.
     pub fn open_outcomes(&mut self, room: RoomUid, session: SessionId) -> &mut CurrentEntryOutcomes {
         self.open_outcomes.entry((room, session)).or_default()
     }

@@ -32,8 +32,8 @@ const ENTRY_PUT: u8 = 20;
 const ENTRY_ADDED: u8 = 21;
 const ENTRY_DELETED: u8 = 22;
 
-/// Encodes an outcome for storage. Fails for outcomes that are recomputed on each retry: leases, attachments and
-/// timers.
+/// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
+/// Those outcomes are never stored, because a retry computes them again.
 pub(crate) fn encode(outcome: &Outcome) -> Result<Bytes, TableError> {
     let mut writer = Writer::default();
     write(outcome, &mut writer)?;
@@ -179,7 +179,7 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
     Ok(outcome)
 }
 
-/// Writes indices below 128 as a bitmap, lowest index first.
+/// Writes a set of indices as a bitmap, starting with the bit for index 0. Indices of 128 and above are ignored.
 fn write_indices(writer: &mut Writer, indices: &[u32]) {
     let mut bits = [0u8; MAX_BATCH_ITEMS.div_ceil(8)];
     for index in indices {

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-/// Error from the store, or stored data that this build cannot decode. The replica must stop, because continuing would
-/// make it diverge.
+/// Error from the store, or stored data that this build cannot decode. The replica must stop, because skipping the
+/// failed command would make its state differ from the other replicas.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("table access failed: {0}")]
 pub struct TableError(pub String);

@@ -5,9 +5,11 @@ use conclave_types::{RoomName, RoomUid, Slot};
 use crate::state::State;
 use crate::{Outcome, Refusal, TableError};
 
-/// Behaviour of an operation. Each operation has its own file and a line in the list in [`crate::operation`].
+/// Defines how an operation changes the shard's state. Each operation has its own file, and is listed in
+/// [`crate::operation`].
 pub(crate) trait Apply {
-    /// Returns the resource that the operation changes. A retry with the same request id must name the same one.
+    /// Returns the room, queue, document or key-value entry that the operation changes. A retry with the same request
+    /// id must have the same target.
     fn target(&self) -> Target<'_>;
 
     /// Returns an upper bound for the size of the operation's large fields. The proposer uses it to size log entries.
@@ -23,10 +25,10 @@ pub(crate) trait Apply {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Target<'a> {
     Shard,
-    /// A room that has no number yet.
+    /// A room that is being created, identified by its hash slot and name.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// A queue, document or state entry of a room, by its name.
+    /// A queue, document or key-value entry of a room, identified by its name.
     Child(RoomUid, &'a [u8]),
 }
 

@@ -9,7 +9,8 @@ use conclave_types::{Clock, Timestamp};
 /// Wall time at which every run begins: 2026-01-01.
 const EPOCH_MS: i64 = 1_767_225_600_000;
 
-/// A copy of the simulated time, for code that runs between two simulation steps, where turmoil reports no time.
+/// A copy of the simulated time. Code that runs between two simulation steps reads this copy, because turmoil reports
+/// the time only during a step.
 #[derive(Debug, Default)]
 pub struct Now(AtomicU64);
 

@@ -1,6 +1,7 @@
-//! Internal invariants of the replicas, checked periodically during a run.
+//! Internal invariants of the replicas, checked periodically during a simulation run.
 //!
-//! Each file has one invariant and a test that violates it. `conclave-workload` checks the client-visible behaviour.
+//! Each submodule holds one invariant, and a test that the check detects a violation. The behaviour that clients see is
+//! checked by `conclave-workload` instead.
 
 pub mod applied;
 mod committed;
@@ -40,8 +41,8 @@ impl Invariants {
                 let observation =
                     Observation { machine: &machine.name, incarnation: machine.incarnation(), replica: &replica };
                 found.extend(order::check(&observation));
-                // Ignore a replica's fatal error if its disk is full. That error is expected, and the fault injector is
-                // about to stop the process.
+                // Ignore a replica's fatal error if the replica's disk is full. A full disk is an injected fault, and
+                // the fault injector is about to stop the process.
                 let broken = replica.fatal.as_ref().filter(|_| !machine.disk.has_failed_a_write());
                 found.extend(
                     broken.map(|reason| {

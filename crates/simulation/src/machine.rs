@@ -16,7 +16,7 @@ use crate::disk::Disk;
 use crate::trace::Trace;
 use crate::wire;
 
-/// Capacity of a host's channel of orders.
+/// Capacity of the channel through which the fault injector sends instructions to a host.
 const MAX_ORDERS: usize = 16;
 
 /// An instruction from the fault injector to a running host.
@@ -44,7 +44,7 @@ pub struct Machine {
     pub disk: Arc<Disk>,
     pub folder: PathBuf,
     pub settings: Arc<Settings>,
-    /// Channel to the running host process, if there is one.
+    /// Sender for the fault injector's instructions to the host process. `None` while no host process runs.
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     running: Mutex<Option<Arc<Running>>>,
     lives: AtomicU64,
@@ -151,7 +151,7 @@ impl Machine {
         Ok(Host::start(options, parts, |writer, syncer| disk.drive(writer, syncer)).await?)
     }
 
-    /// Sends an order to the running host. Does nothing if the host is down.
+    /// Sends an instruction from the fault injector to the running host. Does nothing if the host is down.
     pub fn order(&self, order: Order) {
         if let Some(orders) = &*self.orders.lock() {
             // The send may fail if the host has exited or is shutting down.

@@ -1,7 +1,7 @@
 //! Runs the simulation for one seed.
 //!
-//! This executable replaces the C library's functions for randomness and time with simulated ones. That is why the
-//! sweep is a separate executable.
+//! This executable replaces the C library's functions for randomness and time with simulated ones. The program that
+//! runs many seeds (`conclave-sweep`) needs the real functions, so it is a separate executable.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::process::ExitCode;
@@ -40,8 +40,8 @@ fn one(options: &Options) -> Result<ExitCode> {
     timeline::start(options.timeline.as_deref(), &options.log, now.clone())?;
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
-    // Run on a new thread, whose thread-local random state is still unused. Setup on the main thread, such as logging,
-    // then cannot change the simulation's random choices.
+    // Run the simulation on a new thread, whose thread-local random state is still unused. Setup code on the main
+    // thread, such as logging, therefore cannot influence the simulation's random choices.
     let outcome = std::thread::scope(|scope| scope.spawn(|| run::run(&plan, now)).join());
     let Ok(outcome) = outcome else { bail!("the run panicked") };
     if let (Some(path), Some(history)) = (&options.history, &outcome.history) {

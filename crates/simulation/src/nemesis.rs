@@ -1,7 +1,8 @@
-//! Injects a run's faults, chosen from its seed, and heals them again.
+//! Injects the faults of a simulation run, chosen from the run's seed, and heals them again.
 //!
-//! Only one network fault is active at a time, because healing a link removes all its faults. Process, disk and clock
-//! faults can overlap with it, but each machine has at most one of those at a time.
+//! Healing a network link removes all faults on that link, so only one network fault is active at a time. Process, disk
+//! and clock faults can overlap with the network fault. Each machine has at most one process, disk or clock fault at a
+//! time.
 
 mod kind;
 mod network;
@@ -22,9 +23,10 @@ use network::{Cut, Wires};
 
 /// Time that a host gets for a graceful shutdown before it is killed.
 const DRAIN_WITHIN: Duration = Duration::from_secs(30);
-/// Maximum number of extra crashes in a restart storm.
+/// Maximum number of extra crashes when hosts crash repeatedly in quick succession.
 const STORM: usize = 4;
-/// Maximum times that a host stays up, and down, during a restart storm.
+/// Maximum time that a host stays up between two crashes in quick succession. `DOWN_FOR` is the maximum time that the
+/// host stays down.
 const UP_FOR: Duration = Duration::from_millis(900);
 const DOWN_FOR: Duration = Duration::from_millis(700);
 /// Delay before restarting a host that exited because its disk is full.
@@ -59,7 +61,7 @@ enum FaultState {
     Network(Cut),
     /// A host whose disk is slow, or hangs.
     Disk(usize),
-    /// A host whose disk is full. It is down until `start_at`, if that is set.
+    /// A host whose disk is full. If `start_at` is set, the host is down and restarts at that time.
     FullDisk {
         host: usize,
         start_at: Option<Duration>,
@@ -79,7 +81,7 @@ pub struct Nemesis {
     machines: Vec<Arc<Machine>>,
     gateways: Vec<String>,
     wires: Wires,
-    /// Asks the workload to flood a room with posts.
+    /// Tells the workload to overload a room by posting many messages at once.
     flood: watch::Sender<bool>,
     active: Vec<Active>,
     next: Duration,
@@ -154,12 +156,14 @@ impl Nemesis {
         self.active = left;
     }
 
-    /// Advances a fault and heals it if its time is over. Returns true once it is fully healed.
+    /// Moves an active fault to its next phase, and heals the fault if its time is over. Returns true once the fault is
+    /// fully healed.
     fn is_over(&mut self, sim: &mut Sim<'_>, active: &mut Active, now: Duration) -> bool {
         if let FaultState::Draining { host, down } = &mut active.harm {
             let name = &self.machines[*host].name;
             if !*down && (!sim.is_host_running(name.as_str()) || now > active.ends + DRAIN_WITHIN) {
-                // The host has exited, or takes so long that an operator would kill it.
+                // End the process: the host has either exited, or its shutdown takes so long that an operator would
+                // kill it.
                 sim.crash(name.as_str());
                 self.machines[*host].forget_process();
                 self.machines[*host].disk.lose_process();
@@ -181,8 +185,8 @@ impl Nemesis {
             FaultState::FullDisk { host, start_at } => {
                 let (host, is_down) = (*host, start_at.is_some());
                 self.machines[host].disk.free();
-                // Often crash the process right after space is freed, so that it has not yet synced the writes that
-                // have just succeeded.
+                // In half of the cases, crash the process right after freeing disk space. The crash then hits writes
+                // that have just succeeded but are not synced yet.
                 if is_down || self.dice.roll(2) == 0 {
                     if !is_down {
                         self.crash_host(sim, host);
@@ -198,7 +202,8 @@ impl Nemesis {
                     sim.bounce(self.machines[*host].name.as_str());
                 }
                 if again > 0 {
-                    // Stay up only briefly, so that the next crash often hits during recovery.
+                    // Keep the hosts up only briefly, so that the next crash often hits while they recover from the
+                    // previous crash.
                     active.ends = now + Duration::from_millis(5) + self.dice.time(UP_FOR);
                     active.harm = FaultState::Up { hosts, again: again - 1 };
                     return false;
@@ -273,8 +278,8 @@ impl Nemesis {
                 FaultState::Passed
             }
             Kind::Flood => {
-                // At most one flood per run: thousands of operations are expensive, and a second flood tests nothing
-                // new.
+                // Overload a room with messages at most once per run. The thousands of operations are slow to simulate,
+                // and a second overload tests nothing new.
                 if self.counts.contains_key(&Kind::Flood) {
                     return None;
                 }
@@ -302,7 +307,7 @@ impl Nemesis {
             }
             Kind::ClockJump => {
                 let host = *self.pick_from(&free)?;
-                // Allow only one clock jump at a time. Most hosts then keep a correct clock, and no clock is shifted
+                // Allow only one clock jump at a time, so that most hosts keep a correct clock and no clock is shifted
                 // twice.
                 if self.active.iter().any(|active| matches!(active.harm, FaultState::Clock { .. })) {
                     return None;

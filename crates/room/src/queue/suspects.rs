@@ -1,13 +1,15 @@
 //! Isolates suspects: items whose consumer crashed while it held them.
 //!
-//! A crashed consumer loses all of its deliveries, and any of their items may have caused the crash. So those items are
-//! redelivered one at a time. If a consumer crashes on a single item, that item is the cause.
+//! A crashed consumer loses all of its deliveries, and any of the delivered items may have caused the crash. The queue
+//! therefore redelivers those items one at a time. If a consumer crashes while it holds a single item, that item is the
+//! cause.
 //!
-//! - A suspect waits in the delayed state, and the queue header lists it.
-//! - A stream receives a suspect only if its consumer holds no other delivery. Otherwise the stream skips suspects.
-//! - A receive call receives a suspect only if no other call of its consumer holds one. Other calls may hold ready
-//!   items: they can be threads of one worker, or workers that share a name.
-//! - If no idle consumer receives a suspect before its isolation time ends, the suspect becomes ready for all
+//! - A suspect waits in the delayed state, and the queue's header record lists the suspect.
+//! - A streaming consumer receives a suspect only while the consumer holds no other delivery.
+//! - A unary receive call gets a suspect only if no other call under the same consumer name holds a suspect. Those
+//!   other calls may hold ordinary items, because the calls can come from threads of one worker, or from workers that
+//!   share a name.
+//! - If no idle consumer receives a suspect before the suspect's delay ends, the suspect becomes ready for all
 //!   consumers.
 
 use std::cmp::Reverse;
@@ -19,8 +21,8 @@ use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::state::State;
 
-/// Maximum number of items that a queue isolates at a time because they may have crashed a consumer. Further such items
-/// become ready immediately.
+/// Maximum number of items that a queue holds back at one time because they may have crashed a consumer. Suspected
+/// items beyond this limit become ready immediately.
 pub(crate) const MAX_SUSPECTS: usize = 128;
 
 /// An item that may have crashed its consumer, as listed in the queue header.
@@ -31,7 +33,7 @@ pub(crate) struct Suspect {
 }
 
 impl Suspect {
-    /// Sort key of the delivery order.
+    /// Returns a key that sorts suspected items in delivery order: highest priority first, then oldest first.
     pub fn order(&self) -> (Reverse<u8>, u64) {
         (Reverse(self.priority), self.item)
     }
@@ -64,8 +66,9 @@ impl Queue {
         index.map(|index| self.header.suspects.remove(index)).is_some()
     }
 
-    /// Removes the next item that is suspected of crashing a consumer from the delayed index, and returns it for
-    /// delivery. Returns `None` if a ready item has a higher priority. Discards suspected items that have expired.
+    /// Returns the next item to deliver among the items suspected of crashing a consumer, and removes that item from
+    /// the delayed index. Returns `None` if a ready item has a higher priority. Discards suspected items that have
+    /// expired.
     pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.priorities_with_ready_items().next().is_some_and(|(ready, _)| ready > priority) {

@@ -160,9 +160,9 @@ pub fn document_clock(
     Ok(clock.map_or(0, |clock| clock.0))
 }
 
-/// True if the state vector `copy` belongs to a document formerly at this path, which was renamed, deleted, or deleted
-/// with its room. False if `copy` also shares a Yjs client with the current document. Client ids too small to identify
-/// a document are ignored.
+/// True if the client's state vector `copy` comes from a document that used to be at this path. That earlier document
+/// may have been renamed, deleted, or deleted with its room. Always false if `copy` shares a Yjs client id with the
+/// document now at this path. Client ids below 1,000 are ignored, because many documents may share them.
 pub fn is_copy_of_former_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -188,10 +188,11 @@ pub fn is_copy_of_former_document(
     Ok(false)
 }
 
-/// True if a client that watched `path` up to revision `up_to` has a copy of a different document than the current one.
-/// False if no deleted or renamed document is recorded for the path, because the client then cannot have a copy of one.
+/// True if the document at `path` is no longer the document that a client saw when it watched `path` up to revision
+/// `up_to`. Always false if the room has no record of a document that was deleted from `path` or renamed away from it.
 ///
-/// The room stores a limited number of document creations, renames and deletions. Older ones are ignored.
+/// The room keeps a limited history of document creations, renames and deletions. This function ignores changes that
+/// are no longer in that history.
 pub fn watched_document_was_replaced(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -200,8 +201,8 @@ pub fn watched_document_was_replaced(
     up_to: Revision,
 ) -> Result<bool, TableError> {
     let (keys, present) = (Keys::new(group), document(reads, group, room, path)?);
-    // A rename also updates a document's revision. So a document that is unchanged since `up_to` was already at this
-    // path then.
+    // Renaming a document also updates the document's revision. If the revision is at most `up_to`, the document was
+    // therefore already at this path at `up_to`.
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
         return Ok(false);
     }
@@ -213,7 +214,8 @@ pub fn watched_document_was_replaced(
     let range = keys.document_changes_after(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
-        // The first change to this path after `up_to` shows which document, if any, was at the path at `up_to`.
+        // Find the first creation, rename or deletion at this path after `up_to`. If a document arrived, the path was
+        // empty at `up_to`. If a document left, that document was the one at the path at `up_to`.
         match &change {
             PathChange::Created { path: to } | PathChange::Renamed { to, .. } if to == path => return Ok(true),
             PathChange::Deleted { path: from } | PathChange::Renamed { from, .. } if from == path => {
@@ -240,8 +242,9 @@ fn former_documents<'a>(
     Ok(reads.scan(&range.start, &range.end))
 }
 
-/// Returns this replica's stored updates after a revision, oldest first, up to `limit` and `max_bytes`, but at least
-/// one if any exists. No update is missing if `after` is at least the local header's `kept_from`.
+/// Returns this replica's stored updates after revision `after`, oldest first, up to `limit` and `max_bytes`. Returns
+/// at least one update if any exists. Compaction may have removed the updates up to `kept_from` in the document's
+/// [`local_header`]. The result has no gap if `after` is at least `kept_from`.
 pub fn document_updates(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -275,7 +278,8 @@ pub fn local_header(
     load(reads, &Keys::new(group).local_header(room, number))
 }
 
-/// Returns the compacted base of a document, or `None` before the first document compaction.
+/// Returns the single Yjs update into which compaction merged a document's older updates, or `None` before the first
+/// document compaction.
 pub fn document_base(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -314,7 +318,8 @@ pub fn document_changes(
     changes.collect()
 }
 
-/// Returns the revision of the newest trimmed path change, or 0 if none was trimmed.
+/// Returns the revision of the newest document creation, rename or deletion that the room has dropped from its limited
+/// history. Returns 0 if the room has dropped none.
 pub fn document_changes_trimmed_to(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -11,7 +11,7 @@ use crate::keys::Keys;
 use crate::state::load;
 use crate::{Entry, EntryChange, StateHeader, TableError, TableReads};
 
-/// Maximum number of records that one read skips, because they are expired or not wanted. This bounds its duration.
+/// Maximum number of expired or unwanted records that one read skips. The limit bounds the duration of a read.
 const MAX_SKIPPED_RECORDS: usize = 1_024;
 
 /// The key-value state of one room. `reads` must be a snapshot.
@@ -23,7 +23,8 @@ pub struct StateView<'a, R: TableReads + ?Sized> {
     pub revision: Revision,
 }
 
-/// Limits on the results of one read. A read returns its first result even if that exceeds them.
+/// Limits on the results of one read. A read always returns its first result, even if that result alone exceeds the
+/// limits.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadLimits {
     pub count: usize,
@@ -41,7 +42,7 @@ pub struct EntryPage {
 pub struct StoredEntryChange {
     pub revision: Revision,
     pub time: Timestamp,
-    /// `None` for an expiry.
+    /// Participant that made the change. `None` if the entry expired.
     pub participant: Option<ParticipantName>,
     pub key: EntryKey,
     pub change: EntryChange,
@@ -50,7 +51,8 @@ pub struct StoredEntryChange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangePage {
     pub changes: Vec<StoredEntryChange>,
-    /// The page has all wanted changes up to this revision. It is the view's revision if no change follows.
+    /// The page contains all requested changes up to this revision. On the last page, this is the room's revision in
+    /// the snapshot.
     pub read_to: Revision,
 }
 
@@ -99,8 +101,9 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
         Ok(EntryPage { entries, continue_after: None })
     }
 
-    /// Returns the changes after a revision whose keys `is_wanted` accepts, oldest first. The caller must check that
-    /// `after` is not below the header's `trimmed_to`.
+    /// Returns the changes after revision `after`, oldest first, but only for the keys that `is_wanted` accepts.
+    /// Changes up to the header's `trimmed_to` are no longer stored, so the caller must check that `after` is at least
+    /// `trimmed_to`.
     pub fn changes(
         &self,
         after: Revision,
@@ -126,14 +129,16 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
         Ok(page)
     }
 
-    /// True if an entry under `prefix` may have expired without a change record, because it is not removed yet.
+    /// True if a key-value entry under `prefix` may have expired but not yet been removed. The room records an expiry
+    /// as a change only when the room removes the entry.
     pub fn may_have_expired_under(&self, prefix: &KeyPrefix) -> Result<bool, TableError> {
         expire::may_have_expired_under(self.reads, &self.keys, &self.header()?, self.room, prefix, self.clock()?)
     }
 }
 
 impl ReadLimits {
-    /// True if a read must stop before its next record. `bytes` includes that record; `scanned` and `found` do not.
+    /// True if a read must stop before its next record. `bytes` includes the size of the next record. `scanned` and
+    /// `found` count only the earlier records.
     fn are_exceeded(&self, scanned: usize, found: usize, bytes: usize) -> bool {
         scanned > 0 && (found >= self.count || bytes > self.bytes || scanned - found >= MAX_SKIPPED_RECORDS)
     }

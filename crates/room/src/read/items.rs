@@ -1,8 +1,8 @@
-//! Reads the items of a queue by state.
+//! Reads the items of a queue by state: ready, in flight, delayed, or waiting in a group.
 //!
-//! An item that shares a record with others (a pack) has no key of its own in the ready or in-flight index. This module
-//! builds the key that such an item would have. All items of a state then sort in one order, and a page cursor works
-//! the same for items inside and outside packs.
+//! Several items can share one record, called a pack. An item in a pack has no key of its own in the ready or in-flight
+//! index. This module computes the index key that the item would have outside a pack. With these computed keys, all
+//! items of one state sort in one order, and one kind of page cursor covers them all.
 
 use std::iter::Peekable;
 
@@ -56,19 +56,19 @@ pub struct ItemView {
 }
 
 impl ItemView {
-    /// Returns the bytes that count towards a page's size: the item plus a dead letter's failure texts, which may be
-    /// larger than the item.
+    /// Returns the bytes that this item adds to a page of results. For a dead letter, the size includes the texts of
+    /// the recorded failures, which may be larger than the item itself.
     pub fn page_bytes(&self) -> usize {
         let failures = self.dead.iter().flat_map(|dead| &dead.failures);
         self.item.len() + failures.map(|failure| failure.consumer.len() + failure.reason.len()).sum::<usize>()
     }
 }
 
-/// A page of items, and the position of the last item.
+/// A page of items, and the cursor of the page's last item, after which the next page starts.
 pub type ItemsPage = (Vec<ItemView>, Option<Vec<u8>>);
 
-/// An item's key and value in the index of its state. For an item that shares a record with others (a pack), both are
-/// built on the fly.
+/// An item's key and value in the index of its state, such as the index of ready items. An item in a pack (a record
+/// shared by several items) is not stored in the index, so its key and value are computed.
 struct IndexEntry {
     key: Bytes,
     value: Bytes,
@@ -150,15 +150,16 @@ pub fn item(
             return view(number, place, item, &key, value).map(Some);
         }
     }
-    // The item's record exists, but no index lists it. That is only valid while its room is being deleted.
+    // The item's record exists, but the item is in none of the state indexes. An unindexed item is valid only while its
+    // room is being deleted.
     match load::<RoomHeader>(reads, &keys.room_header(room))? {
         Some(header) if header.state == RoomState::Active => Err(damaged(Item::NAME, "it has no state")),
         _ => Ok(None),
     }
 }
 
-/// Returns a ready or leased item that shares a record with other items (a pack). Scans only the packs that can contain
-/// its number, at most 128.
+/// Looks for a ready or leased item in the packs (records shared by several items). Scans at most 128 packs: those that
+/// could contain the item's number.
 fn packed_item(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -202,7 +203,8 @@ fn standing<'r>(
     let behind = after.map_or_else(Vec::new, |position| [&range.start[..], position, &[0]].concat());
     let from = match (after, place) {
         (Some(_), _) => behind.clone(),
-        // Start at the first ready item, to skip the tombstones of delivered items.
+        // Start the scan at the first ready item. The keys before that item were deleted on delivery, and scanning
+        // their RocksDB tombstones is slow.
         (None, ItemStatus::Ready) => match header.priorities_with_ready_items().next() {
             Some((priority, level)) => keys.ready(room, queue, priority, level.from),
             None => keys.ready(room, queue, 0, 0),
@@ -217,8 +219,8 @@ fn standing<'r>(
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
 }
 
-/// Iterates over the items in one state that are stored several to a record (packs), starting at the key `from`. An
-/// empty key selects all items.
+/// Iterates over the items in one state that are stored in packs (records shared by several items). Starts at the index
+/// key `from`, or at the first item if `from` is empty.
 fn packed<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: Keys,
@@ -227,8 +229,9 @@ fn packed<'r>(
     place: ItemStatus,
     from: Vec<u8>,
 ) -> IndexEntries<'r> {
-    // If the cursor `from` lies within this index, its item number is where to start. Items in packs have the lowest
-    // priority, so only that part of the ready index matters.
+    // Work out the item number to start at: the number in the cursor `from`, or 0 if the cursor lies before the
+    // relevant keys. Items in packs always have the lowest priority, so in the ready index only the keys of priority 0
+    // are relevant.
     let first_of_place = match place {
         ItemStatus::Ready => keys.ready(room, queue, 0, 0),
         ItemStatus::InFlight => keys.in_flight(room, queue, 0),
@@ -255,7 +258,8 @@ fn packed<'r>(
     Box::new(items.filter(move |standing| standing.as_ref().map_or(true, |standing| standing.key[..] >= from[..])))
 }
 
-/// Returns the oldest never-delivered item without options.
+/// Returns the oldest item that was never delivered, among the items sent without options such as a priority or a
+/// delay.
 pub(super) fn first_undelivered(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -266,7 +270,8 @@ pub(super) fn first_undelivered(
     Ok(first.and_then(|standing| standing.packed))
 }
 
-/// Returns the items of a pack that are in the given state, starting at item number `next`.
+/// Returns the items in the given state from one pack (a record shared by several items), starting at item number
+/// `next`.
 fn pack_entries(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -281,7 +286,7 @@ fn pack_entries(
     if places.is_empty() {
         return Ok(Vec::new());
     }
-    // The bodies are missing only while the room is being deleted.
+    // The record with the item bodies can be missing only while the room is being deleted.
     let Some(bodies) = load::<Bodies>(reads, &keys.bodies(room, queue, first))? else { return Ok(Vec::new()) };
     let stand = |at: u32| {
         let number = first + u64::from(at);

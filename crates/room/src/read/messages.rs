@@ -16,7 +16,7 @@ pub struct StoredMessage {
     pub sender: ParticipantName,
     /// The session that posted the message, if any.
     pub session: Option<SessionId>,
-    /// `NewMessage` as the client sent it.
+    /// The encoded `NewMessage` protobuf, exactly as the client sent it.
     pub message: Bytes,
 }
 
@@ -27,7 +27,7 @@ pub struct MessageLogView {
     pub bytes: u64,
     /// Messages up to this revision were trimmed, and all later messages are stored. 0 if none was trimmed.
     pub trimmed_to: Revision,
-    /// The revision of the newest message; 0 before the first.
+    /// Revision of the newest message, or 0 if no message was ever posted.
     pub last: Revision,
     pub retention: MessageRetention,
 }
@@ -43,7 +43,7 @@ pub fn messages(
     max_bytes: usize,
 ) -> Result<Vec<StoredMessage>, TableError> {
     let keys = Keys::new(group);
-    // Start after the trimmed messages, so the scan skips their tombstones.
+    // Start the scan after the messages that retention has deleted, to avoid reading their RocksDB tombstones.
     let after = after.max(log(reads, &keys, room)?.trimmed_to);
     let range = keys.messages_after(room, after);
     let (mut messages, mut bytes) = (Vec::new(), 0usize);

@@ -24,8 +24,8 @@ pub struct QueueView {
     pub leased: u64,
     /// Number of items whose delay has not ended.
     pub delayed: u64,
-    /// Number of items that may have crashed their consumer. They count as delayed, but an idle consumer may receive
-    /// one before its delay ends.
+    /// Number of items that may have crashed their consumer. These items count as delayed, but an idle consumer may
+    /// receive them before their delay ends.
     pub suspects: u64,
     /// Number of items that wait for an earlier item of their group.
     pub grouped: u64,
@@ -74,7 +74,7 @@ pub struct ConsumerView {
     pub last_lease: Timestamp,
 }
 
-/// A queue's sizes, if there is such a queue.
+/// Returns the item counts and settings of the queue with this name, or `None` if the queue does not exist.
 pub fn queue(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -96,7 +96,8 @@ pub(super) fn find(
     Ok(named(reads, keys, room, &keys.queue_header(room, number))?.map(|header| (number, header)))
 }
 
-/// Returns a queue's oldest send time, rates and dead-letter count. `clock` must not be earlier than the shard's clock.
+/// Returns a queue's statistics: the send time of the oldest ready item, the items per second, and the number of dead
+/// letters. `clock` must not be earlier than the shard's clock.
 pub fn queue_stats(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -142,7 +143,8 @@ pub fn held_by(
     Ok(find_consumer(reads, group, room, name, consumer)?.map_or(0, |record| record.leased))
 }
 
-/// Returns whether a stream or a receive call of a consumer may receive an item that may have crashed its consumer.
+/// Returns whether a consumer may receive an item that is suspected of having crashed a consumer. The answer differs
+/// between streams and unary receive calls.
 pub fn may_receive_suspect(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

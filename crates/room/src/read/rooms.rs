@@ -19,7 +19,7 @@ pub struct RoomRecord {
     pub state: RoomState,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
-    /// The revision of the last update.
+    /// Revision at which the room's metadata, annotations or retention limits were last set.
     pub etag: u64,
     pub revision: Revision,
     pub metadata: BTreeMap<String, String>,
@@ -28,7 +28,7 @@ pub struct RoomRecord {
     pub retention: MessageRetention,
 }
 
-/// The room of this name, if there is one. A room that is being deleted has no name any more.
+/// Returns the room with this name, if any. A room that is being deleted has released its name and is not found.
 pub fn find_room(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -70,7 +70,7 @@ pub fn room(
     }))
 }
 
-/// The revision of a room; none if it does not exist or is being deleted.
+/// Returns a room's current revision, or `None` if the room does not exist or is being deleted.
 pub fn revision(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -82,8 +82,9 @@ pub fn revision(
 
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
 ///
-/// Room names are keyed by slot first and project second, so the scan seeks to the project in each slot. The cost
-/// depends on the number of the shard's slots and the rooms returned, not on the rooms of other projects.
+/// The key of a room name starts with the hash slot, followed by the project. The scan therefore seeks to the project's
+/// keys in each slot, and skips the rooms of other projects. The cost depends only on the number of slots in the shard
+/// and the number of rooms returned.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -19,7 +19,8 @@ pub struct VersionView {
     /// `None` if the host created the version automatically.
     pub author: Option<ParticipantName>,
     pub label: String,
-    /// True if the host created the version. Old automatic versions may be deleted.
+    /// True if the host created the version automatically, without a user's request. Old automatic versions may be
+    /// deleted.
     pub automatic: bool,
     /// Size of the leader's copy of the document when the version was created.
     pub bytes: u64,
@@ -27,7 +28,8 @@ pub struct VersionView {
     pub updates: u64,
 }
 
-/// Content of a document at one revision: the compacted base, if any, and the updates after that base.
+/// Content of a document at one revision. `base` is the result of an earlier compaction, if any, and `updates` are the
+/// Yjs updates after that compaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DocumentContent {
     pub base: Option<Bytes>,

@@ -1,11 +1,11 @@
 //! Removes the data of a deleted room, in bounded steps.
 //!
-//! If data remains after a step, the next step is scheduled behind all timers that are already due. So a large room
-//! does not delay lease expiry in other rooms. The room's header record is deleted last, because it marks the room as
-//! being deleted. The room's documents are remembered like individually deleted ones, so that old client copies are
-//! recognised ([`crate::document::former`]). Replica-local document data is removed separately, by
-//! [`crate::local::sweep`]. Invariant: once the header record is deleted, no replicated key and no timer of the room is
-//! left.
+//! If data remains after a step, the next step is scheduled after all timers that are already due. Deleting a large
+//! room therefore does not delay lease expiry in other rooms. The room's header record is deleted last, because that
+//! record marks the room as being deleted. The shard remembers each of the room's documents as deleted, to recognise
+//! clients that still have a copy ([`crate::document::former`]). Document data that is local to a replica is removed
+//! separately, by [`crate::local::sweep`]. Invariant: once the header record is deleted, no replicated key and no timer
+//! of the room is left.
 
 use conclave_types::{DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
 
@@ -21,12 +21,13 @@ use crate::session::SessionRecord;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Maximum number of one room's keys that one `Advance` deletes. This leaves a quarter of the usual `Advance` limit for
-/// other work.
+/// Maximum number of keys that one `Advance` command deletes from one deleted room. This number is three quarters of
+/// the command's usual work limit, which leaves a quarter for other timers.
 const STEP_KEYS: usize = 384;
 /// Maximum number of documents in one step.
 const STEP_DOCUMENTS: usize = 32;
-/// Limit on the Yjs client ids that one purge step reads. Once it is reached, the step starts no further document.
+/// Limit on the Yjs client ids that one purge step reads. At the limit, the step finishes the current document and
+/// stops.
 const STEP_CLIENTS: usize = 4_096;
 /// Maximum bytes of values that one step reads.
 const STEP_BYTES: usize = 4 << 20;
@@ -63,7 +64,8 @@ pub(crate) fn purge(
 #[derive(Default)]
 struct Step {
     to_delete: Vec<KeyToDelete>,
-    /// Removed documents whose Yjs client ids must be stored, to recognise old client copies.
+    /// Documents that this step removes. The room stores their Yjs client ids, to recognise a client that still has a
+    /// copy of a removed document.
     documents: Vec<PurgedDocument>,
     /// Item counts of the removed queues.
     backlog: Backlog,
@@ -82,11 +84,12 @@ type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
-    // At feature level 1, replicas may still run version 0.1.0, and all must delete the same keys in each step. That
-    // version does not remember deleted documents or limit their number per step.
+    // At feature level 1, some replicas may still run release 0.1.0, and all replicas must delete the same keys in each
+    // step. So at that level, behave like 0.1.0: do not remember deleted documents, and do not limit the documents per
+    // step.
     let remembers_documents = state.level >= FeatureLevel(2);
-    // Keep the room's labels record until the last document is removed. It holds the project and room name, under which
-    // deleted documents are remembered.
+    // Keep the room's labels record until the last document is removed. The labels record holds the project and room
+    // name, which form the key under which each deleted document is remembered.
     let from = if remembers_documents { key_after(state.keys.room_labels(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {

@@ -9,14 +9,15 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{MessageRetention, Outcome, Refusal};
 
-/// Replaces the given parts of a room; `None` leaves a part as it is.
+/// Updates a room's metadata, annotations and message retention limits. A field that is `None` stays unchanged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UpdateRoom {
     pub room: RoomUid,
     pub metadata: Option<Labels>,
     pub annotations: Option<Labels>,
     pub retention: Option<MessageRetention>,
-    /// The etag is the revision of the last update.
+    /// If set, the update is refused unless the room's etag has this value. The etag is the revision of the room's last
+    /// update.
     pub expected_etag: Option<u64>,
 }
 

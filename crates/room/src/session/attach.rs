@@ -1,16 +1,19 @@
 //! Attaches a client to a session that it resumes, and fences off the session's older streams.
 //!
-//! A session without a stored record has either expired or never sent a durable frame. The issue time in the client's
-//! resume token (`issued`) tells the two cases apart. That time must not be later than the clock of the log entry that
-//! attached the session or, for a new session, that held its first durable frame. An issue time that is late by up to
-//! [`ISSUED_SLACK_MS`] is tolerated. An attach counts as activity, so a session record cannot expire within 10 minutes
-//! of the token's issue time. If the token is younger than that and there is no record, the session never had a record
-//! and no outcome was lost. A record is then created, to fence off frames of the old stream that may still be in
-//! transit.
+//! A session may have no stored record for two reasons: the session expired, or it never sent a durable frame. The
+//! issue time of the client's resume token (`issued`) tells the two cases apart:
 //!
-//! If the Welcome reply with the new token is lost, the client retries the attach with its old token. So an old token
-//! is refused only after a newer stream has sent a durable frame. Until then each attach takes over the session, and
-//! older streams end.
+//! - An attach counts as activity, so a session record lives for at least 10 minutes after the token's issue time.
+//! - If the token is younger than 10 minutes and there is no record, the session never had a record and lost no
+//!   outcome. The attach then creates a record, to fence off frames of the old stream that may still be in transit.
+//!
+//! For this to work, the token's issue time must not be later than the time of the log entry that attached the session.
+//! For a new session, the log entry with the session's first durable frame counts instead. An issue time that is late
+//! by up to [`ISSUED_SLACK_MS`] is tolerated.
+//!
+//! The client gets its new token in the Welcome reply. If that reply is lost, the client retries the attach with its
+//! old token. An old token therefore stays valid until a newer stream has sent a durable frame. Each attach with a
+//! valid token takes over the session and ends the older streams.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{AttachmentNumber, ParticipantName, RoomUid, SessionId, Timestamp};
@@ -20,12 +23,12 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, Refusal};
 
-/// Maximum time by which a resume token's issue time may be later than the time of the log entry that attached the
-/// session.
+/// Tolerance for a resume token's issue time. The issue time may be up to this much later than the time of the log
+/// entry that attached the session.
 const ISSUED_SLACK_MS: u64 = 5_000;
 
-/// Attaches a client to a session that it resumes. A new session needs no command: its record is made by its first
-/// durable frame.
+/// Attaches a client to a session that it resumes. A new session does not need this command, because the session's
+/// first durable frame creates the session record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AttachSession {
     pub room: RoomUid,
@@ -35,8 +38,8 @@ pub struct AttachSession {
     pub presented: AttachmentNumber,
     /// Issue time of the client's resume token, on the shard's clock.
     pub issued: Timestamp,
-    /// True if the client has durable frames without a reply. If the session has expired, their outcomes are lost, so
-    /// the client gets an error instead of a new session.
+    /// True if the client has sent durable frames that got no reply. The outcomes of those frames are lost when the
+    /// session expires. In that case the client gets an error instead of a new session.
     pub unacknowledged: bool,
 }
 

@@ -1,7 +1,12 @@
 //! Applies a durable frame of a session once and in order, and stores the outcome for retries.
 //!
-//! Session-level refusals (superseded, wrong owner, not applied, room deleted) are not stored. A refusal by the command
-//! itself is stored like any other outcome, so a resent frame gets the same refusal.
+//! If the command in the frame is refused, the refusal is stored like any other outcome, so a resent frame gets the
+//! same refusal. Nothing is stored if the frame itself is refused, which has these causes:
+//!
+//! - A newer stream has taken over the session.
+//! - The session belongs to another participant.
+//! - The frame's sequence number is invalid, or is old and has no stored outcome (`NotApplied`).
+//! - The room was deleted.
 
 use super::{SessionRecord, kept};
 use crate::state::State;

@@ -1,4 +1,5 @@
-//! Stores and looks up a session's outcomes for retries, with one key per log entry.
+//! Stores the outcomes of a session's commands, so that a resent command gets its original outcome. All of a session's
+//! outcomes from one log entry share one key.
 
 use std::ops::Range;
 
@@ -10,7 +11,8 @@ use crate::codec::{Reader, Record, Writer, damaged};
 use crate::state::{State, load};
 use crate::{Outcome, TableError, stored_outcome};
 
-/// Sequence range and number of the outcomes stored under one key, all from the same log entry.
+/// Describes the outcomes that one log entry stored for a session: their first and last sequence numbers and their
+/// count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct OutcomeRange {
     pub first: Sequence,

@@ -1,10 +1,10 @@
-//! Applies consecutive sends from one session to one queue together, as a run. Such sends make up most of a typical log
-//! entry.
+//! Applies a series of consecutive sends from one session to one queue in a single step. A typical log entry consists
+//! mostly of these series.
 //!
-//! Each send still gets its own revision, item numbers and outcome, whether it is a separate command or part of an
-//! [`Operation::SendRun`]. The room, session and queue records are loaded and stored once for all these sends, which
-//! halves the cost of a send. Only sends that cannot be refused are applied together. The first send that could be
-//! refused ends the series and is applied separately.
+//! The room, session and queue records are loaded and stored once for the whole series, which halves the cost of a
+//! send. Each send still gets its own revision, item numbers and outcome. A send in the series may be a separate
+//! command or part of an [`Operation::SendRun`]. A series contains only sends that cannot be refused. The first send
+//! that could be refused ends the series and is applied separately.
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
@@ -17,16 +17,18 @@ use crate::state::{Actor, State};
 use crate::{Command, Operation, Origin, Outcome, SessionFrame, TableError};
 
 pub(crate) struct Sends {
-    /// Session frame of the first of the sends that are applied together.
+    /// Session frame of the first send in this series.
     frame: SessionFrame,
     room: RoomHeader,
     record: SessionRecord,
     queue: Queue,
-    /// All outcomes of the session in this log entry, including those of commands before these sends.
+    /// All of the session's outcomes in the current log entry, including the outcomes of commands before this series of
+    /// sends.
     outcomes: CurrentEntryOutcomes,
 }
 
-/// One or more sends of items without options, from a session to a queue in the session's own room.
+/// One or more sends from a session to a queue in the session's own room. None of the items has options such as a
+/// priority or a delay.
 struct SendWithoutOptions<'a> {
     frame: &'a SessionFrame,
     queue: &'a QueueName,
@@ -51,9 +53,11 @@ impl SendWithoutOptions<'_> {
 }
 
 impl Sends {
-    /// Starts to apply consecutive sends together. Returns `None` unless `command` sends items without options and
-    /// cannot be refused. Also returns `None` for a single send if the `next` command cannot be applied together with
-    /// it.
+    /// Starts a series of sends that are applied in one step. Returns `None` in any of these cases:
+    ///
+    /// - `command` is not a send of items without options.
+    /// - `command` could be refused.
+    /// - `command` is a single send, and the `next` command cannot join the series.
     pub fn begin(
         state: &mut State<'_>,
         command: &Command,
@@ -83,8 +87,8 @@ impl Sends {
         Ok(Some(sends))
     }
 
-    /// True if the command can be applied together with the preceding sends: it has the same session and queue, and
-    /// cannot be refused.
+    /// True if the command can join this series of sends. The command must come from the same session, go to the same
+    /// queue, and be certain to succeed.
     pub fn fits(&self, command: &Command) -> bool {
         let Some(SendWithoutOptions { frame, queue, sender, items, frames }) = SendWithoutOptions::of(command) else {
             return false;
@@ -96,7 +100,8 @@ impl Sends {
             && frame.sequence > self.record.last
             && frame.sequence.0.checked_add(frames as u64).is_some()
             && *queue == self.queue.header.name
-            // Watchers get one change event for all these sends, so all must have the same sender.
+            // Watchers get one change event for the whole series of sends, and that event names only one participant.
+            // All the sends must therefore have the same sender.
             && *sender == self.frame.owner
             && self.queue.has_space_for(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
     }

@@ -1,7 +1,7 @@
-//! Collects the effects of one log entry.
+//! Collects the effects of one log entry: the notifications that the host acts on, such as waking a consumer.
 //!
-//! A command's effects are buffered until the command succeeds, and are dropped if it is refused. A queue's effects are
-//! emitted once per entry, however many commands changed the queue.
+//! A command's effects are buffered until the command succeeds, and are dropped if the command is refused. Each queue's
+//! effects are emitted once per log entry, however many commands changed the queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use conclave_types::{ParticipantName, QueueName, RoomUid, SessionId};
 use crate::keys::QueueNumber;
 use crate::{Effect, Origin};
 
-/// Participant and session to which watchers see a change attributed.
+/// Participant and session that watchers see as the author of a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Actor {
     pub participant: Option<ParticipantName>,
@@ -28,7 +28,8 @@ impl Actor {
         }
     }
 
-    /// Merges another actor into this one. Keeps the participant and the session only where both actors have the same.
+    /// Merges another actor into this one. Clears the participant if the two actors have different participants, and
+    /// clears the session if they have different sessions.
     fn and(&mut self, other: &Actor) {
         if self.participant != other.participant {
             self.participant = None;
@@ -66,7 +67,8 @@ impl Effects {
         self.changed_by_command.clear();
     }
 
-    /// Adds the current command's effects to the entry's effects. Each queue and consumer is woken at most once.
+    /// Adds the current command's effects to the log entry's effects. Skips a wake-up for a queue or consumer that the
+    /// log entry already wakes.
     pub fn commit_command_effects(&mut self, actor: &Actor) {
         for effect in self.of_command.drain(..) {
             let is_new = match &effect {
@@ -90,8 +92,8 @@ impl Effects {
         std::mem::take(&mut self.queues_changed)
     }
 
-    /// Returns the entry's effects together with the queue `changes`. Changes for watchers come first, ordered by
-    /// revision.
+    /// Returns all effects of the log entry, plus `changes`, the change events of the queues that the entry changed.
+    /// Change events for watchers come first, ordered by revision.
     pub fn take(&mut self, changes: Vec<Effect>) -> Vec<Effect> {
         self.queues_woken.clear();
         self.consumers_freed.clear();

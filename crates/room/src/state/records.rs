@@ -1,4 +1,4 @@
-//! Reads and writes the records that are cached in decoded form.
+//! Provides getters and setters for the records that `State` caches in decoded form, such as room and queue headers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::session::SessionRecord;
 use crate::{TableError, TableReads, Tables};
 
 impl State<'_> {
-    /// The room's header, if the room exists and is not being deleted.
+    /// Returns the room's header record, or `None` if the room does not exist or is being deleted.
     pub fn active_room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {
         Ok(self.room(room)?.filter(|header| header.state == RoomState::Active))
     }
@@ -68,7 +68,7 @@ impl State<'_> {
     }
 
     pub fn set_queue(&mut self, room: RoomUid, queue: QueueNumber, header: Option<QueueHeader>) {
-        // Looking only in the cache is enough: callers read a queue before changing it, which caches its old header.
+        // The queue's old header is always in the cache, because every caller reads a queue before changing it.
         let before = self.records.queues.peek(&(room, queue)).map_or(Backlog::NONE, Backlog::of);
         self.update_shard_item_counts(before, header.as_ref().map_or(Backlog::NONE, Backlog::of));
         self.records.queues.set((room, queue), header);
@@ -79,7 +79,7 @@ impl State<'_> {
         self.shard.backlog = self.shard.backlog.after(before, now);
     }
 
-    /// The lease of an item, if it is in flight.
+    /// Returns the lease of an item, or `None` if the item is not in flight.
     pub fn in_flight(
         &mut self,
         room: RoomUid,
@@ -106,8 +106,8 @@ impl State<'_> {
         self.records.in_flight.follow((room, queue, item), in_flight);
     }
 
-    /// Returns the record (pack) in which an item was stored together with others when it was sent, if that record
-    /// still exists. The item itself may have been removed from the pack.
+    /// Returns the pack (a record shared by several items) that `item` was put into when it was sent. Returns `None` if
+    /// there is no such pack any more. The item may have left the returned pack in the meantime.
     pub fn packed(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<Packed>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let found = |first: u64, pack: &Arc<Pack>| {
@@ -120,8 +120,9 @@ impl State<'_> {
             return Ok(Some(packed));
         }
         let mut last = None;
-        // First look for a pack that begins exactly at `item`, because most uncached packs hold a single item. The
-        // second scan starts 127 items earlier, and would then read up to 127 other single-item packs.
+        // First look for a pack (a record shared by several items) that begins exactly at `item`, because most uncached
+        // packs hold a single item. Only if there is none, scan from 127 items earlier. That wider scan is slow when it
+        // has to read 127 single-item packs.
         for from in [item, lowest_possible_pack_start(item)] {
             for pack in packs_from(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
@@ -144,19 +145,21 @@ impl State<'_> {
         self.records.packs.follow((room, queue, first), Some(Arc::new(pack)));
     }
 
-    /// Deletes a pack and its bodies after the pack's last item was removed.
+    /// Deletes a pack (a record shared by several queue items) and the record with the bodies of those items. Call this
+    /// once the pack has no items left.
     pub fn remove_pack(&mut self, room: RoomUid, queue: QueueNumber, first: u64) {
         self.overlay.delete(self.keys.pack(room, queue, first));
         self.overlay.delete(self.keys.bodies(room, queue, first));
         self.records.packs.follow((room, queue, first), None);
     }
 
-    /// Returns the acknowledgement record of a block of items.
+    /// Returns the record of recent acks for one block of 128 consecutive item numbers.
     pub fn acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64) -> Result<Option<AckedBlock>, TableError> {
         Ok(self.find_acked(room, queue, block)?.cloned())
     }
 
-    /// Returns the attempt on which an item was acknowledged, if that record has not expired.
+    /// Returns the number of the delivery attempt in which an item was acked. Returns `None` if the item was not acked
+    /// or the record of the ack has expired.
     pub fn acked_attempt(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<u32>, TableError> {
         Ok(self.find_acked(room, queue, block_of(item))?.and_then(|block| block.attempt_of(item)))
     }
@@ -239,15 +242,15 @@ impl State<'_> {
         let end = self.keys.document_clocks(room, document).end;
         let stored = self.overlay.scan(&from, &end).take(most);
         let mut clients = stored.map(|pair| Keys::parse_clock(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
-        // Include the cached clocks, because recent changes may not have been written to the batch's write buffer (the
-        // overlay) yet.
+        // Add the Yjs clients whose clocks are in the cache. A recently changed clock may be only in the cache, where a
+        // scan of the batch's write buffer (the overlay) does not see it.
         let of = |client| (room, document, YjsClient(client));
         let decoded = self.records.clocks.keys_in(of(first.0)..=of(u64::MAX)).take(most);
         clients.extend(decoded.map(|(_, _, client)| *client));
         Ok(clients.into_iter().take(most).collect())
     }
 
-    /// Returns the summary of the room's stored document path changes.
+    /// Returns the record that summarises the room's stored history of document creations, renames and deletions.
     pub fn document_changes(&mut self, room: RoomUid) -> Result<DocumentChanges, TableError> {
         let State { keys, overlay, records, .. } = self;
         let changes = records.document_changes.get(&room, || load(overlay, &keys.document_changes(room)))?;

@@ -15,7 +15,7 @@ pub(crate) struct ShardHeader {
     pub clock: Timestamp,
     /// The number the next room gets.
     pub next_room: u64,
-    /// Lower bound for the deadlines of all timers. Scans of the timer index begin here to skip the tombstones of
+    /// No timer has a deadline before this time. Scans of the timer index begin here, to skip the RocksDB tombstones of
     /// deleted timers.
     pub due_from: Timestamp,
     /// Item counts summed over all queues of the shard.
@@ -31,17 +31,17 @@ impl ShardHeader {
     }
 }
 
-/// The version of this record is also the storage schema version of the whole shard.
+/// The format version of `ShardHeader` also serves as the storage schema version of the whole shard.
 impl Record for ShardHeader {
     const NAME: &'static str = "shard header";
-    /// Version 2 added documents and messages.
+    /// Format version 2 added documents and messages to the shard's storage schema.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
         writer.time(self.clock);
         writer.varint(self.next_room);
         writer.time(self.due_from);
-        // The item counts are omitted if all are 0. Records written by older versions lack them too.
+        // Omit the item counts if all are 0. Records written by older releases also lack the counts.
         if self.backlog != Backlog::NONE {
             self.backlog.write(writer);
         }

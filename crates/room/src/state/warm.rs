@@ -1,7 +1,7 @@
-//! Keeps decoded records cached from one batch to the next.
+//! Keeps decoded records cached from one batch of log entries to the next.
 //!
-//! Consecutive entries mostly touch the same room, session and queue. Between two batches the cached records equal the
-//! stored ones, so using the cache gives the same result as reading storage.
+//! Consecutive log entries mostly touch the same room, session and queue. A finished batch has written all its changes,
+//! so the cached records equal the stored records. The next batch can therefore read from the cache instead of storage.
 
 use std::sync::Arc;
 
@@ -18,14 +18,15 @@ use crate::queue::{AckedBlock, InFlight, Pack, QueueHeader};
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
 
-/// Number of cached records allowed on top of the two limits below. If the cache exceeds the sum of all three after a
-/// batch, it is cleared. A cache that large covers many different rooms, so its records are unlikely to be reused soon.
+/// Number of cached records allowed in addition to [`MAX_IN_FLIGHT`] and [`MAX_PACKS`]. If the cache holds more records
+/// than the sum of the three limits after a batch, the whole cache is cleared. A cache of that size covers many
+/// different rooms, so its records are unlikely to be reused soon.
 const MAX_RECORDS: usize = 512;
-/// Separate limit for cached in-flight records. The limit is about twice the 1,000 in-flight items that a queue allows
-/// by default.
+/// Maximum number of records of in-flight items that stay cached after a batch. The limit is about twice the 1,000
+/// in-flight items that a queue allows by default.
 const MAX_IN_FLIGHT: usize = 2_048;
-/// Separate limit for cached packs (records shared by several items). The limit is enough for 1,000 in-flight items
-/// that were sent one by one, or 32,000 sent in batches.
+/// Maximum number of packs (records shared by several queue items) that stay cached after a batch. The limit is enough
+/// for 1,000 in-flight items that were sent one by one, or for 32,000 that were sent in batches.
 const MAX_PACKS: usize = 1_024;
 
 /// Decoded records cached by a shard's last batch. The default value is empty.
@@ -39,7 +40,7 @@ pub struct Warm {
 }
 
 impl Warm {
-    /// Builds the cache from a finished batch, which has no dirty records.
+    /// Builds the cache to keep after a finished batch. `records` must have no unwritten changes.
     pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
         records.in_flight.evict_missing_records();
         records.packs.evict_missing_records();
@@ -70,10 +71,11 @@ pub(super) struct Records {
     pub state_headers: Cache<RoomUid, StateHeader>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
-    /// Changes are also written to the batch's write buffer (the overlay) immediately, because scans for leases do not
-    /// look in this cache.
+    /// Leases of in-flight items. A change to a lease is also written to the batch's write buffer (the overlay)
+    /// immediately, because scans for leases bypass this cache.
     pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlight>>,
-    /// Keyed by the number of the pack's first item. Changes are also written to the batch's write buffer immediately.
+    /// Packs (records shared by several items), keyed by the number of each pack's first item. A change to a pack is
+    /// also written to the batch's write buffer immediately.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
 }
 
@@ -108,7 +110,7 @@ impl Records {
         self.all().into_iter().for_each(Undo::rollback);
     }
 
-    /// Clears all caches. No record may be dirty.
+    /// Clears all caches. All changed records must have been written before this call.
     pub fn clear(&mut self) {
         self.all().into_iter().for_each(Undo::clear);
     }

@@ -49,7 +49,8 @@ struct Seen {
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
-    /// Summaries of the deleted or renamed documents, keyed by encoded project and room name.
+    /// One summary record per room about the room's deleted or renamed documents, keyed by encoded project and room
+    /// name.
     departures: BTreeMap<Vec<u8>, Departures>,
     departed: BTreeMap<Vec<u8>, BTreeMap<u64, Departure>>,
 }
@@ -102,8 +103,8 @@ pub(super) fn audit(tables: &MemoryTables) {
     for entry in &owned {
         let (_, due) = keys.parse_timer_key(&entry.1).unwrap();
         if let Due::Queue(_, room, _) | Due::Session(room, _) | Due::Trim(room) | Due::Dropped(room, _) = due {
-            // While a room is being deleted, a timer may be removed before the record that refers to it, but never
-            // after.
+            // Every timer that a record refers to must exist. The exception is a room that is being deleted: the purge
+            // may remove a timer before it removes the record.
             assert!(seen.due.contains(entry) || !seen.active.contains_key(&room), "nobody looks after {due:?}");
         } else {
             assert!(seen.due.contains(entry), "nobody looks after {due:?}");
@@ -274,11 +275,12 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
     }
 }
 
-/// Collects one record about deleted or renamed documents (key class 8). The key holds a project and room name. A
-/// number follows, except in the key of the room's summary record.
+/// Collects one record about deleted or renamed documents (key class 8). Each room has one summary record, keyed by
+/// project and room name. The key of every other record is the summary's key followed by a number.
 fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
-    // A room's summary record sorts before its numbered records, and no encoded room name is a prefix of another. So a
-    // key that starts with the last summary's key is a numbered record of that room.
+    // A room's summary record sorts before the room's numbered records, and no encoded room name is a prefix of
+    // another. So if this key starts with the key of the latest summary record, this is a numbered record of the same
+    // room. Any other key is the summary record of the next room.
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
         Some((names, _)) => {
             let departed = seen.departed.entry(names.clone()).or_default();

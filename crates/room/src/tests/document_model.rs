@@ -1,5 +1,9 @@
-//! Compares documents with a simple model that stores every Yjs clock. Checks that only updates without gaps are
-//! appended, no update is lost or duplicated, and paths resolve correctly, regardless of document compaction.
+//! Compares documents with a simple model that stores every Yjs clock. The test checks the following, with and without
+//! document compaction:
+//!
+//! - A document accepts an update only if the update leaves no gap in the Yjs clocks.
+//! - No update is lost or duplicated.
+//! - Each path leads to the right document.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -13,8 +17,8 @@ use crate::local::{store_compacted_document, sweep};
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
-/// Ids of the Yjs clients that write in this test. Id 999 is too small to identify a document, so it is not recorded
-/// when the document is deleted.
+/// Ids of the Yjs clients that write in this test. When a document is deleted, the room records its client ids from
+/// 1,000 upwards. The range starts at 999 to include one id that the room does not record.
 const CLIENTS: Range<u64> = 999..1_002;
 
 #[derive(Debug, Clone)]
@@ -25,7 +29,7 @@ enum Step {
         clocks: UpdateClocks,
         bytes: usize,
     },
-    /// A push that is always valid, because it continues one client's clocks from the document's current clock.
+    /// Pushes an update that is always valid: the update starts exactly at the document's current clock for `client`.
     Append {
         document: u8,
         client: u64,
@@ -34,7 +38,7 @@ enum Step {
     Create(u8),
     Rename(u8, u8),
     Delete(u8),
-    /// Compacts the document up to a fraction of its revisions.
+    /// Compacts the document's older updates. `share` selects how large a part of the updates is compacted.
     Swap {
         document: u8,
         share: u64,
@@ -85,7 +89,8 @@ impl Document {
         (0..).find(|clock| !self.held.contains(&(client, *clock))).unwrap()
     }
 
-    /// Returns `None` if the update leaves a gap, and otherwise whether the update is new.
+    /// Returns `None` if the update's clocks do not continue the document's clocks. For a valid update, returns whether
+    /// the update contains anything new.
     fn fits(&self, clocks: &UpdateClocks) -> Option<bool> {
         let mut is_new = clocks.deletes;
         for added in &clocks.added {
@@ -243,8 +248,8 @@ fn check(shard: &Shard, model: &Model) {
         let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
         assert_eq!(clocks, document.clocks());
 
-        // Check that all updates after `kept_from` are stored, and that the compaction state counts the merged updates
-        // correctly.
+        // Check that every update after revision `kept_from` is still stored individually. Check that the replica's
+        // compaction record has the right number and size of merged updates.
         let header = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
         let kept_from = header.map_or(0, |header| header.kept_from.0);
         let updates = read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(0), 999, usize::MAX);

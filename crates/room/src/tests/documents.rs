@@ -118,7 +118,8 @@ fn repeated_delete_only_update_is_stored_each_time() {
         assert_eq!(shard.run(deletes), Outcome::Pushed { revision: Revision(revision) });
     }
     assert_eq!(updates(&shard, number("d", &shard)), [(2, 3), (3, 1), (4, 1)]);
-    // Push an update that deletes content and repeats older clocks. The document's clock must stay at 9.
+    // Raise the clock of Yjs client 7 to 9. Then push an update that deletes content and repeats clocks 0 to 3. The
+    // client's clock must stay at 9.
     shard.run(push("d", &[(7, 3, 9)]));
     shard.run(push_with_clocks("d", clocks(&[(7, 0, 3)], &[], true), "x"));
     let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, number("d", &shard)).unwrap();
@@ -221,7 +222,7 @@ fn deleting_a_room_during_document_cleanup_leaves_no_timers() {
     shard.run(delete_document("d"));
     assert_eq!(shard.run(advance(1)), Outcome::Advanced { more: true });
     shard.run(delete_room());
-    // Advance one record at a time, to audit every intermediate state.
+    // Run the cleanup one record at a time, and check the storage invariants after each record.
     while shard.run(advance(1)) == (Outcome::Advanced { more: true }) {
         audit(&shard.tables);
     }
@@ -254,8 +255,8 @@ fn creating_a_document_over_the_room_limit_is_refused() {
     assert_eq!(list(Some("d09999"), 5), ["more"]);
     assert_eq!(list(Some("more"), 5), [""; 0]);
 
-    // The room stores a limited number of creations, renames and deletions. The last two exceeded that limit and
-    // evicted the oldest two.
+    // The room keeps a limited history of document creations, renames and deletions. This test made two changes more
+    // than the limit, so the room dropped the two oldest changes.
     let trimmed_to = read::document_changes_trimmed_to(&shard.tables, GROUP, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
     let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();

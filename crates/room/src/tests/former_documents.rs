@@ -1,4 +1,5 @@
-//! Tests that a room detects client copies of deleted or renamed documents, and for how long.
+//! Tests that a room recognises a client's copy of a deleted or renamed document, until the room's record of that
+//! document expires.
 
 use conclave_types::limits::FORMER_DOCUMENT_MS;
 use conclave_types::{FeatureLevel, Revision, RoomUid, YjsClient};
@@ -21,7 +22,8 @@ fn copy_of_a_deleted_document_is_detected_until_its_record_expires() {
     let mut shard = Shard::with_room();
     shard.entry(vec![push("d", &[(7_000, 0, 3)]).into(), push("d", &[(300_000, 0, 1)]).into()]);
     assert!(!is_copy_of_removed_document(&shard, "d", &[7_000]), "it is there");
-    // Clients that write in the same entry as the deletion are recorded too.
+    // Yjs client 9,000 writes in the same log entry that deletes the document. The room must record this client id like
+    // the earlier ones.
     shard.entry(vec![push("d", &[(9_000, 0, 1)]).into(), delete_document("d").into()]);
     for clients in [&[7_000][..], &[300_000], &[9_000], &[1_000, 2_000, 9_000]] {
         assert!(is_copy_of_removed_document(&shard, "d", clients), "{clients:?}");
@@ -184,8 +186,8 @@ fn records_of_deleted_documents_are_limited_per_path() {
     assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
 }
 
-/// Returns a shard in which `count` documents were created and deleted. Each document's number, counted from 1,000, is
-/// used in its path and as its Yjs client id.
+/// Returns a shard in which `count` documents were created and deleted. The documents are `d/1000`, `d/1001` and so on,
+/// written by the Yjs clients 1000, 1001 and so on.
 fn shard_with_deleted_documents(count: u64) -> Shard {
     let mut shard = Shard::with_room();
     for first in (1_000..1_000 + count).step_by(250) {
@@ -209,8 +211,8 @@ fn records_of_deleted_documents_are_limited_per_room() {
         "the newest are remembered"
     );
     audit(&shard.tables);
-    // Wait until all records have expired except those of the last 250 documents, which were deleted one millisecond
-    // ago.
+    // The last 250 documents were deleted one millisecond ago. Wait until the records of all earlier deletions have
+    // expired, but the records of these 250 have not.
     shard.wait(FORMER_DOCUMENT_MS - 2);
     shard.advance();
     assert_eq!(former_documents(&shard), 250, "those that were deleted last");

@@ -123,7 +123,8 @@ impl Shard {
         read::queue(&self.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap().unwrap()
     }
 
-    /// Returns the (ready, leased, delayed, grouped) counts of a queue.
+    /// Returns a queue's numbers of items that are (ready, leased, delayed, waiting for an earlier item of their
+    /// group).
     pub fn places(&self, name: &str) -> (u64, u64, u64, u64) {
         let view = self.view(name);
         (view.ready, view.leased, view.delayed, view.grouped)
@@ -133,7 +134,7 @@ impl Shard {
         read::document(&self.tables, GROUP, ROOM, &path(document)).unwrap()
     }
 
-    /// Stores the writes that a function of [`crate::local`] returned.
+    /// Applies the writes that document compaction or cleanup ([`crate::local`]) returned.
     pub fn write_local(&mut self, writes: Writes) {
         let local = Keys::new(GROUP).all_replica_local_keys();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
@@ -186,12 +187,12 @@ pub(super) fn results(outcome: Outcome) -> Vec<DeliveryResult> {
     }
 }
 
-/// The outcome of a send without duplicates.
+/// Returns the expected outcome of a send in which no item was a duplicate.
 pub(super) fn sent(first_item: u64, revision: u64) -> Outcome {
     Outcome::Sent { first_item, revision: Revision(revision), duplicates: Vec::new() }
 }
 
-/// Returns the change events for watchers among the effects.
+/// Filters `effects` down to the change events for watchers.
 pub(super) fn changes(effects: Vec<Effect>) -> Vec<Change> {
     let change = |effect| match effect {
         Effect::Changed(change) => Some(change),
@@ -232,7 +233,7 @@ pub(super) fn freed(effects: Vec<Effect>) -> BTreeSet<(String, String)> {
     effects.into_iter().filter_map(consumer).collect()
 }
 
-/// Returns a stamp at the latest feature level.
+/// Returns the metadata of a log entry with the given time and the latest feature level.
 pub(super) fn stamp(time: u64) -> Stamp {
     Stamp { time: Timestamp(time), level: FeatureLevel::LATEST }
 }

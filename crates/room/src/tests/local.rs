@@ -1,4 +1,4 @@
-//! Tests document compaction and the sweep of replica-local document data.
+//! Tests document compaction, and the background cleanup (sweep) that removes a replica's data of deleted documents.
 
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, Revision, Timestamp};
@@ -32,8 +32,8 @@ fn kept(shard: &Shard) -> Vec<u64> {
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
-/// Stores `base` as the result of compacting the document up to `upto`, based on the current compaction state. Returns
-/// true if the result was accepted.
+/// Stores `base` as the result of compacting the document up to revision `upto`. Passes the document's current
+/// compaction state as the expected state. Returns true if the shard accepted the result.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
     store_compaction_if_state_is(shard, expected.as_ref(), base, upto)

@@ -41,7 +41,7 @@ struct Posted {
 
 #[derive(Default)]
 struct Model {
-    /// All messages ever posted. `gone` is the number that were trimmed.
+    /// All messages ever posted, oldest first. The first `gone` of these messages were trimmed from the log.
     posted: Vec<Posted>,
     gone: usize,
     retention: MessageRetention,
@@ -60,7 +60,8 @@ impl Model {
             || self.retention.max_age_ms.is_some_and(|age| oldest.time + age <= now)
     }
 
-    /// Copies the shard's trim position into the model, and checks that each trimmed message exceeded a limit.
+    /// Copies from the shard how many messages were trimmed. Checks that the log exceeded a retention limit before each
+    /// of those messages was trimmed.
     fn follow(&mut self, shard: &Shard) {
         let gone = self.posted.len() - stored(shard, 0).len();
         assert!(gone >= self.gone, "a message came back");
@@ -118,7 +119,8 @@ proptest! {
             prop_assert_eq!((log.trimmed_to.0, log.last.0, log.retention), (trimmed_to, last, model.retention));
             prop_assert_eq!(log.count, model.kept().len() as u64);
         }
-        // Trimming may lag by one second, so wait that long and check that the log is then within its retention limits.
+        // The shard may trim the message log up to one second late. Wait one second, then check that the log is within
+        // its retention limits.
         shard.wait(1_000);
         shard.advance();
         model.follow(&shard);

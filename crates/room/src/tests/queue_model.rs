@@ -24,7 +24,7 @@ use crate::{
 
 use plain::{Model, Receive, STREAM, Settlement};
 
-/// Queue names. The other queues can be configured to use the first as their dead-letter queue.
+/// Names of the queues in the test. `graves` can be configured as the dead-letter queue of the other queues.
 const QUEUES: [&str; 4] = ["graves", "jobs", "other", "jobs.dead"];
 const CONSUMERS: [&str; 2] = ["a", "b"];
 const EVENTS: [StreamEvent; 4] =
@@ -34,13 +34,14 @@ const EVENTS: [StreamEvent; 4] =
 enum Step {
     Send(Vec<ItemOptions>),
     Lease(Receive),
-    /// Settles deliveries that are in flight or were issued earlier, and optionally one that was never issued.
+    /// Acks, nacks or extends randomly picked deliveries, which may be in flight or already finished. `forged` adds a
+    /// delivery id that the queue never issued.
     Settle {
         how: Settlement,
         picks: Vec<(bool, Index)>,
         forged: Option<(u64, u32)>,
     },
-    /// The client of a consumer's stream starts, resumes or disconnects.
+    /// Tells the queue that the client of a streaming consumer started, resumed or disconnected.
     StreamEvent(&'static str, StreamEvent),
     Cancel(Vec<u64>),
     Move {
@@ -54,7 +55,8 @@ enum Step {
         patch: SettingsPatch,
     },
     Wait(u64),
-    /// Waits until one of the pending deadlines, plus the given number of milliseconds.
+    /// Picks one of the future deadlines, such as the end of a lease or delay. Waits until the given number of
+    /// milliseconds after that deadline.
     WaitForEnd(Index, u64),
     Advance(u32),
 }
@@ -62,9 +64,9 @@ enum Step {
 /// Kind of scenario that a random test run generates.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Scenario {
-    /// One queue, covering order, leases, delays, expiry, deduplication and limits.
+    /// Runs on one queue, to test delivery order, leases, delays, expiry, deduplication and limits.
     One,
-    /// Several queues, covering groups, dead letters and moves between queues.
+    /// Runs on several queues, to test item groups, dead letters and moves between queues.
     Many,
 }
 
@@ -84,7 +86,7 @@ fn options(scenario: Scenario) -> impl Strategy<Value = ItemOptions> {
     (priority, not_before, ttl_ms, group, message_id).prop_map(|(priority, not_before, ttl_ms, group, message_id)| {
         ItemOptions {
             priority,
-            // Generate no delay for an item in a group, because it would hold up the rest of the group.
+            // Never delay an item that belongs to a group. The delay would block all later items of the group.
             not_before: if group.is_some() { NotBefore::Now } else { not_before },
             ttl_ms,
             group,
@@ -126,8 +128,8 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
             overflow: Some(if drops { Overflow::DropOldest } else { Overflow::Reject }),
             ..none()
         }),
-        // Generate this change more often. Testing that a consumer at its limit is woken needs it twice: once to lower
-        // the limit and once to raise it.
+        // Change the in-flight limits more often than other settings. To test the wake-up of a blocked consumer, a run
+        // must first lower the consumer's limit and later raise it.
         5 => (1..8u32, 0..4u32).prop_map(move |(all, one)| SettingsPatch {
             max_in_flight: Some(all),
             max_in_flight_per_consumer: Some(one),
@@ -146,7 +148,8 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
 }
 
 fn step(scenario: Scenario) -> impl Strategy<Value = Step> {
-    // Picks the weight of a step for the one-queue or the many-queue scenario.
+    // Returns how often to generate a kind of step: `one` in the scenario with one queue, `many` in the scenario with
+    // several queues.
     let weight = |one, many| if scenario == Scenario::One { one } else { many };
     let how = prop_oneof![
         weight(4, 3) => Just(Settlement::Ack),
@@ -189,7 +192,7 @@ struct ShardAndModel {
     plain: Model,
     /// All deliveries that were ever issued, by queue.
     issued: BTreeMap<String, Vec<(u64, u32)>>,
-    /// Number of unique bodies generated. `items` is the number of them that became items.
+    /// Number of unique item bodies that the test has generated. `items` counts the bodies that a queue accepted.
     bodies: usize,
     items: usize,
 }
@@ -266,9 +269,9 @@ impl ShardAndModel {
             .collect()
     }
 
-    /// Runs a step on the shard and the model. Checks that the step wakes every consumer that can receive now but could
-    /// not before. A consumer that was at its lease limit needs a wake-up aimed at consumers. For the others, the
-    /// queue's wake-up is enough.
+    /// Runs a step on the shard and the model. Checks that the step wakes every consumer that can receive an item now
+    /// but could not before. A consumer that was at its lease limit must be woken by an effect that frees that consumer
+    /// or raises the limit. For any other consumer, the queue's `QueueReady` effect is enough.
     fn run(&mut self, name: &str, step: Step) {
         let (before, queues) = (self.receivers(), self.plain.queues.clone());
         let effects = self.apply_step_to_shard_and_model(name, step);
@@ -424,9 +427,11 @@ impl ShardAndModel {
         self.compare();
     }
 
-    /// Receives and acks all remaining items, then checks that the queues are empty and every item ended exactly once.
+    /// Receives and acks all remaining items. Checks that the queues are then empty and that every item was removed
+    /// exactly once.
     fn drain(mut self) {
-        // Wait twice: first for all leases to expire, then for the redelivery delays that the expired leases started.
+        // Wait twice: first until all leases expire, then until the items of those leases have waited out their
+        // redelivery delay.
         for _ in 0..2 {
             self.run("jobs", Step::Wait(20 * MINUTE));
             self.advance_fully();
@@ -453,7 +458,8 @@ impl ShardAndModel {
             }
         }
         assert_eq!(self.plain.item_ends.len(), self.items, "an item met no end");
-        // All remaining records must expire eventually.
+        // Check that the queues' remaining records, such as remembered acks and message ids, expire and leave no timer
+        // behind.
         self.run("jobs", Step::Wait(20 * MINUTE));
         self.advance_fully();
         assert_eq!(self.shard.next_due(), None);

@@ -1,11 +1,11 @@
-//! Checks that the same commands in the same order produce the same state, however they are split into entries and
+//! Checks that the same commands in the same order produce the same state, however they are split into log entries and
 //! batches.
 //!
-//! The comparison ignores what differs by design:
+//! The comparison ignores the following data, which depends on the split by design:
 //!
-//! - the keys of stored outcomes (one per entry) and the session's list of those keys;
-//! - the grouping of items into packs, because a pack holds items of one entry;
-//! - replica-local document data, which a replica may compact or sweep between batches.
+//! - The keys of the outcomes stored for retries (one key per log entry), and the session's list of those keys.
+//! - The grouping of items into shared records (packs). Only items from the same log entry share a record.
+//! - Document data that is local to a replica. A replica may compact or clean up this data between batches.
 
 use std::collections::BTreeMap;
 
@@ -48,8 +48,9 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
-        // Use a limit that is never reached. A room purge counts the keys of stored outcomes against the limit, and
-        // their number depends on how commands are split into entries. A lower limit would make the states differ.
+        // Give `Advance` a work limit that it never reaches. Purging a room counts each key of stored outcomes as work,
+        // and there is one such key per log entry. With a lower limit, different splits into log entries would stop the
+        // purge at different points.
         2 => Just(advance(10_000)),
         12 => in_random_room(queue_operation()),
         8 => in_random_room(document_operation()),
@@ -145,7 +146,7 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
         let steps =
             frames.into_iter().map(move |((session, other, step, lag, joins_previous, operation), entry, batch)| {
                 let session = usize::from(session == 0);
-                // Usually the next sequence number, sometimes a repeat or a gap.
+                // Usually pick the session's next sequence number. Sometimes repeat the last number or leave a gap.
                 let sequence = if step < 10 { last[session] + 1 } else { (last[session] + 2 * (step - 10)).max(1) };
                 last[session] = last[session].max(sequence);
                 let attachment = [1, 1, 2][usize::from(other.saturating_sub(9))];
@@ -192,7 +193,7 @@ enum Local {
         back: u64,
     },
     Sweep(usize),
-    /// Deletes all replica-local data, to check that apply never reads it.
+    /// Deletes all data that is local to the replica, to check that applying log entries never reads this data.
     Lose,
 }
 
@@ -252,8 +253,13 @@ fn origin() -> impl Strategy<Value = Origin> {
     ]
 }
 
-/// One test step: a command, the time that passes before it, whether a new entry and a new batch start there when the
-/// steps are split, and the replica-local maintenance after that batch.
+/// One test step, with these fields:
+///
+/// - The command.
+/// - The milliseconds that pass before the command.
+/// - Whether a new log entry starts at this step, in the run that splits the steps.
+/// - Whether a new batch starts at this step, in the same run.
+/// - The local maintenance, such as document compaction, that the replica performs after the batch.
 type Step = (Command, u64, bool, bool, Local);
 
 fn step() -> impl Strategy<Value = Step> {
@@ -261,8 +267,9 @@ fn step() -> impl Strategy<Value = Step> {
     (command(), wait, any::<bool>(), any::<bool>(), local())
 }
 
-/// Applies the steps, starting a new entry whenever time passes or `ends_entry` returns true. With `stays_warm`, each
-/// batch reuses the previous batch's cache. With `joins`, consecutive sends are merged where possible.
+/// Applies the steps. A new log entry starts whenever time passes or `ends_entry` returns true. If `stays_warm` is set,
+/// each batch reuses the record cache of the previous batch. If `joins` is set, consecutive sends are merged into one
+/// command where possible.
 fn run(
     steps: &[Step],
     ends_entry: impl Fn(&Step) -> bool,
@@ -360,8 +367,8 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
     apart
 }
 
-/// Applies the steps in three ways and compares the results: in one batch, one by one, and split as the steps specify.
-/// Returns the states of the first and the third way.
+/// Applies the steps three times and compares the results: all in one batch, each in its own batch, and split as the
+/// steps specify. Returns the tables from the first run and from the third run.
 fn assert_same_state_for_any_split(steps: &[Step]) -> Result<(MemoryTables, MemoryTables), TestCaseError> {
     let (whole, outcomes) = run(steps, |_| false, |_| false, false, false, true);
     let (single, single_outcomes) = run(steps, |_| true, |_| true, true, true, false);

@@ -30,8 +30,8 @@ fn reusing_a_request_id_for_another_operation_is_refused() {
     shard.run(request("r1", send(&["a"])));
     assert_eq!(shard.run(request("r1", ack(&[(1, 1)]))), Outcome::Refused(Refusal::RequestIdReused));
     assert_eq!(shard.run(request("r1", create_room("other"))), Outcome::Refused(Refusal::RequestIdReused));
-    // Reusing the id for another queue must be refused too. Both queues use the same item numbers, so the stored result
-    // would look valid for the wrong queue.
+    // Reusing the request id for a send to another queue must be refused. Both queues number their items from 1, so the
+    // client could mistake the first queue's stored result for a result from the second queue.
     shard.run(on("other", send(&["a"])));
     assert_eq!(shard.run(request("r1", on("other", send(&["a"])))), Outcome::Refused(Refusal::RequestIdReused));
     shard.run(request("r2", create_room("third")));

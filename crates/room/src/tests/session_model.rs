@@ -1,4 +1,5 @@
-//! Checks that each sequence number takes effect at most once and in order, whatever old or new streams resend.
+//! Checks that a session's frames take effect at most once and in sequence order, even if the session's old and new
+//! streams resend frames.
 
 use std::collections::BTreeMap;
 

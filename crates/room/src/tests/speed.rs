@@ -98,13 +98,13 @@ fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);
     });
-    // The bound allows for the 127 preceding items. The lookup reads them because up to 128 consecutive items can share
-    // one record.
+    // The lookup may also read the 127 items before item 1,000. Up to 128 consecutive items can share one record, so
+    // the lookup has to start its scan 127 items early.
     assert!(read < 200, "{read} pairs were read");
 }
 
-/// Times repeated batches of 256 commands from one session. Prints only the fastest batch, because other processes on
-/// the machine slow down the rest.
+/// Times repeated batches of 256 commands from one session. Prints only the time of the fastest batch, which is the
+/// batch least disturbed by other processes on the machine.
 #[expect(
     clippy::disallowed_types,
     clippy::disallowed_methods,

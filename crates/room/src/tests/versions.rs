@@ -27,8 +27,8 @@ fn numbers(shard: &Shard) -> Vec<u64> {
     versions(shard).into_iter().map(|version| version.version.0).collect()
 }
 
-/// Returns the document's content at a version. In these tests, compacting a document simply concatenates its updates,
-/// so the content is the compacted part followed by the later updates.
+/// Returns the document's content at a version. In these tests, compaction simply concatenates a document's updates.
+/// The content is therefore the compacted bytes followed by the later updates.
 fn content(shard: &Shard, version: u64) -> String {
     let content = read::document_at(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
     let pieces = content.base.into_iter().chain(content.updates);
@@ -42,7 +42,7 @@ fn write(shard: &mut Shard, text: &str) {
     assert!(matches!(pushed, Outcome::Pushed { .. }), "{pushed:?}");
 }
 
-/// Compacts all updates up to a revision into a base with the same content.
+/// Compacts the document's updates up to revision `upto`, without changing the document's content.
 fn compact(shard: &mut Shard, upto: u64) {
     let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
     let from = header.map_or(Revision(0), |header| header.base_revision);
@@ -168,8 +168,8 @@ fn version_limits_evict_automatic_versions_and_refuse_saved_ones() {
     assert_eq!(versions(&shard).len(), MAX_AUTOMATIC_VERSIONS + MAX_SAVED_VERSIONS);
     shard.run(delete_version("d", numbers(&shard)[MAX_AUTOMATIC_VERSIONS]));
     write(&mut shard, "a");
-    // Save a version so large that all other automatic versions must be deleted to stay within the size limit. The even
-    // larger version below does not fit at all.
+    // Save a version so large that all other automatic versions must be deleted to stay within the size limit. Then try
+    // a version of `MAX_VERSIONS_BYTES`, which cannot fit and must be refused.
     assert!(matches!(shard.run(save_automatically("d", MAX_VERSIONS_BYTES - 19_900)), Outcome::VersionCreated { .. }));
     assert_eq!(versions(&shard).len(), MAX_SAVED_VERSIONS);
     write(&mut shard, "a");
@@ -293,7 +293,8 @@ proptest! {
                 prop_assert!(content(&shard, version) == made[&version], "version {version}");
             }
         }
-        // Delete all versions and check that no archived data remains.
+        // Delete all versions, and check that the replica keeps none of the old document content that it stored for
+        // them.
         numbers(&shard).into_iter().for_each(|version| drop(shard.run(delete_version("d", version))));
         sweep_all(&mut shard, 2);
         prop_assert_eq!(archive_chunks(&shard), 0);

@@ -8,7 +8,8 @@ use xxhash_rust::xxh3::xxh3_64;
 
 #[derive(Default)]
 pub struct Committed {
-    /// Entries that any replica has applied, by group and index: the digest, and the machine where it was first seen.
+    /// Log entries that any replica has applied, by group and log index. Each value is the entry's digest and the
+    /// machine on which the entry was first seen.
     entries: BTreeMap<(u32, u64), (u64, String)>,
     /// Next log index to compare, by machine and group.
     compared: BTreeMap<(String, u32), u64>,

@@ -5,8 +5,8 @@ use super::Observation;
 pub fn check(observation: &Observation<'_>) -> Option<String> {
     let replica = observation.replica;
     let (purged, applied, last) = (replica.purged, replica.applied, replica.last);
-    // The commit index is not checked. After a restart a replica must learn it again, and until then it may be lower
-    // than the applied index.
+    // The commit index is not checked. A restarted replica has to learn the commit index again, and meanwhile its
+    // commit index may be lower than its applied index.
     let kept = purged <= applied && applied <= last;
     (!kept).then(|| {
         format!(

@@ -1,9 +1,9 @@
 //! Invariants I1 and I6: only one process leads in a given leader term, and a process's term, commit index and applied
 //! index never decrease.
 //!
-//! These three values may decrease across a crash, which loses unsynced data. That is safe, because unsynced data was
-//! never acknowledged. A restarted leader must not resume its leadership, because the crash lost its in-memory leases
-//! and read barriers.
+//! A crash loses unsynced data, so the term and the two indexes may be lower after a restart. The decrease is safe,
+//! because the replica never acknowledged unsynced data. A restarted leader must not resume its leadership, because the
+//! crash lost its in-memory leases and read barriers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,7 +28,7 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Returns the number of leader terms seen, not counting the first of each group.
+    /// Returns the number of leader changes seen in all groups. The first election of a group does not count.
     pub fn leader_changes(&self) -> u64 {
         let groups: BTreeSet<u32> = self.leaders.keys().map(|(group, _)| *group).collect();
         (self.leaders.len() - groups.len()) as u64

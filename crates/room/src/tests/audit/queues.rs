@@ -16,7 +16,7 @@ use crate::queue::pack::{Bodies, Pack};
 use crate::queue::suspects::{MAX_SUSPECTS, Suspect};
 use crate::queue::{AckedBlock, DeliveryHistory, InFlight, Item, QueueHeader};
 
-/// Maximum delay between a deadline and the queue timer that handles it.
+/// Maximum time by which a queue's timer may fire after the deadline that the timer handles.
 const SPACING_MS: u64 = 20;
 
 #[derive(Default)]
@@ -25,20 +25,20 @@ pub(super) struct QueueTables {
     items: BTreeMap<u64, Item>,
     packs: BTreeMap<u64, Pack>,
     bodies: BTreeMap<u64, Bodies>,
-    /// Never-delivered items that are stored several to a record (in packs).
+    /// Numbers of the items that were never delivered and are stored in packs (records shared by several items).
     fresh: BTreeSet<u64>,
     ready: BTreeMap<u64, (Vec<u8>, DeliveryHistory)>,
     in_flight: BTreeMap<u64, InFlight>,
     delayed: BTreeMap<u64, (Timestamp, DeliveryHistory)>,
     delayed_until: BTreeMap<u64, Timestamp>,
-    /// Full keys of the items that wait in a group, by item number.
+    /// Storage keys of the items that wait for an earlier item of their group, by item number.
     grouped: BTreeMap<u64, Vec<u8>>,
-    /// Head item of each group, by the group's full key.
+    /// Number of the first item of each item group, by the group's storage key.
     groups: BTreeMap<Vec<u8>, u64>,
     acked: BTreeMap<u64, AckedBlock>,
     consumers: BTreeMap<String, ConsumerRecord>,
     expiries: BTreeMap<u64, Timestamp>,
-    /// Deduplication records, by their full key.
+    /// Records of the message ids that the queue remembers for deduplication, by storage key.
     messages: BTreeMap<Vec<u8>, SentMessage>,
     to_forget: BTreeMap<Vec<u8>, Timestamp>,
 }
@@ -106,7 +106,8 @@ impl QueueTables {
         self.audit_timers(header, clock);
     }
 
-    /// Adds the items that share a record (a pack) to the maps, as if each were stored individually.
+    /// Adds each item of each pack (a record shared by several items) to the fields of `self`, as if the item had a
+    /// record of its own.
     fn unpack(&mut self) {
         assert_eq!(numbers(&self.packs), numbers(&self.bodies), "packs without bodies, or bodies without a pack");
         for (first, pack) in std::mem::take(&mut self.packs) {
@@ -127,7 +128,8 @@ impl QueueTables {
         }
     }
 
-    /// Checks that every item is in exactly one state index, under its own priority and time.
+    /// Checks that every item is in the index of exactly one state, such as ready or delayed. Checks that the index key
+    /// has the item's own priority and time.
     fn audit_item_states(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let [ready, in_flight] = [numbers(&self.ready), numbers(&self.in_flight)];
         let places = [ready, in_flight, numbers(&self.delayed), numbers(&self.grouped), self.fresh.clone()];
@@ -159,8 +161,8 @@ impl QueueTables {
         for (number, item) in &self.items {
             match (item.expires, self.expiries.get(number)) {
                 (Some(expires), Some(indexed)) => assert_eq!(expires, *indexed),
-                // Only a leased item may lack its expiry key: the key is removed when the time to live ends, but the
-                // item stays until its delivery ends.
+                // An item with a time to live must be in the expiry index, unless the item is leased. When a leased
+                // item expires, the index key is removed, but the item stays until its delivery ends.
                 (Some(_), None) => assert!(self.in_flight.contains_key(number), "nobody ends the life of {number}"),
                 (None, indexed) => assert_eq!(indexed, None),
             }
@@ -168,7 +170,8 @@ impl QueueTables {
         assert!(self.expiries.keys().all(|number| self.items.contains_key(number)), "the end of a life that is over");
     }
 
-    /// Checks that the first item of each group is its head, and that all other items wait in the group.
+    /// Checks that each item group's record names the group's oldest item, and that all later items of the group are
+    /// stored as waiting.
     fn audit_groups(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let (mut heads, mut behind) = (BTreeMap::new(), BTreeMap::new());
         for (number, item) in &self.items {
@@ -248,8 +251,9 @@ impl QueueTables {
         assert_eq!(forget_at, self.to_forget, "messages are remembered just as long as it says");
     }
 
-    /// Checks that a timer fires soon after each deadline. Also checks that the timer is not so late that its index
-    /// scan would start after that deadline.
+    /// Checks that each of the queue's timers fires soon after the earliest deadline that the timer handles. The timers
+    /// for delays, item expiry and deduplication start their index scan shortly before the time that they were set for.
+    /// If one of these timers were set too late, its scan would miss a deadline.
     fn audit_timers(&self, header: &QueueHeader, clock: Timestamp) {
         let delayed = self.delayed.values().map(|(due, _)| *due).min();
         let leases = self.in_flight.values().map(|in_flight| in_flight.deadline.plus_ms(1)).min();

@@ -106,7 +106,7 @@ pub fn lease_command_for_consumer(consumer: &str, max_items: u32, window: u32) -
     operation
 }
 
-/// Builds a lease command for a stream of the given consumer of the participant `ann`.
+/// Builds a command that leases items to a streaming consumer. The consumer belongs to the participant `ann`.
 pub fn stream_lease_command(consumer: &str, max_items: u32, window: u32) -> Operation {
     let mut operation = lease_command_for_consumer(consumer, max_items, window);
     if let Operation::LeaseItems(LeaseItems { receiver, .. }) = &mut operation {
@@ -115,13 +115,14 @@ pub fn stream_lease_command(consumer: &str, max_items: u32, window: u32) -> Oper
     operation
 }
 
-/// Builds a stream event for the given consumer of the participant `ann`.
+/// Builds a command that reports the start, resume or disconnect of a streaming consumer. The consumer belongs to the
+/// participant `ann`.
 pub fn stream_event(consumer: &str, event: StreamEvent) -> Operation {
     let (consumer, participant) = (consumer.to_owned(), "ann".parse().unwrap());
     Operation::RecordStreamEvent(RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event })
 }
 
-/// Builds an at-most-once receive.
+/// Builds a receive command that deletes the items as it delivers them (at-most-once delivery).
 pub fn take(max_items: u32) -> Operation {
     let mut operation = lease(max_items);
     if let Operation::LeaseItems(LeaseItems { take, .. }) = &mut operation {
@@ -164,7 +165,7 @@ pub fn reject(of: &[(u64, u32)]) -> Operation {
     })
 }
 
-/// Builds a nack that releases deliveries without counting them as attempts.
+/// Builds a nack that returns items to the queue without counting their deliveries as attempts.
 pub fn release(of: &[(u64, u32)], delay_ms: Option<u64>) -> Operation {
     let (room, queue, reason) = (ROOM, queue(), String::new());
     let deliveries = deliveries(of);
@@ -231,7 +232,8 @@ pub fn path(path: &str) -> DocumentPath {
     path.parse().unwrap()
 }
 
-/// Builds a push by `ann` that adds the clocks (client, from, to), with one update byte per clock.
+/// Builds a command with which `ann` pushes a Yjs update. Each tuple in `added` is a range of new clocks: (Yjs client,
+/// from, to). The update has one byte per clock.
 pub fn push(document: &str, added: &[(u64, u64, u64)]) -> Operation {
     push_with_clocks(
         document,
@@ -269,7 +271,7 @@ pub fn delete_document(document: &str) -> Operation {
     Operation::DeleteDocument(DeleteDocument { room: ROOM, path: path(document) })
 }
 
-/// Builds a command that saves a user's version of a 100-byte document.
+/// Builds a command with which a user saves a labelled version of a document. The version's size is 100 bytes.
 pub fn save(document: &str, label: &str) -> Operation {
     Operation::CreateVersion(CreateVersion {
         room: ROOM,
@@ -280,7 +282,7 @@ pub fn save(document: &str, label: &str) -> Operation {
     })
 }
 
-/// Builds a command that saves an automatic version.
+/// Builds a command that saves a document version automatically, as the host does without a user's request.
 pub fn save_automatically(document: &str, bytes: u64) -> Operation {
     Operation::CreateVersion(CreateVersion {
         room: ROOM,

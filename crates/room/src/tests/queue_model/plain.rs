@@ -1,7 +1,7 @@
 //! Reference model of queues, with in-memory lists of items that are scanned from the front.
 //!
-//! The model is exact except for timers, which are not guaranteed to the millisecond. So the model copies the effects
-//! of timers from the shard ([`Model::follow`]), after checking that they are allowed.
+//! The model predicts everything except the exact millisecond at which a timer fires. For timers, [`Model::follow`]
+//! looks at what the shard did, checks that the timer was due, and copies the result into the model.
 
 mod queue;
 mod time;
@@ -19,7 +19,8 @@ use crate::{
 
 pub use queue::{Item, Place, Queue};
 
-/// Receiver number that represents a stream. All other numbers represent unary receive calls.
+/// Value of `Receive::receiver` that stands for a streaming consumer. Every other value stands for a unary receive
+/// call.
 pub const STREAM: u64 = 4;
 
 /// The way in which an item was finally removed. Each item ends exactly once.
@@ -240,7 +241,7 @@ impl Model {
         Outcome::Settled { results, revision: self.next_revision(is_seen) }
     }
 
-    /// The client of a consumer's stream started, resumed or disconnected.
+    /// Records that the client of a streaming consumer started, resumed or disconnected.
     pub fn record_stream_event(&mut self, name: &str, consumer: &str, event: StreamEvent) -> Outcome {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let mut held = Vec::new();
@@ -269,7 +270,8 @@ impl Model {
         Outcome::Advanced { more: false }
     }
 
-    /// Handles a failed delivery. If the item is dead-lettered, `letter` overrides its number in the dead-letter queue.
+    /// Handles a failed delivery. If the item moves to the dead-letter queue, `letter` (when set) is the item's number
+    /// in the dead-letter queue.
     fn fail(&mut self, name: &str, number: u64, kind: FailureKind, delay: Option<u64>, letter: Option<u64>) {
         let now = self.now;
         let queue = self.queues.get_mut(name).unwrap();
@@ -440,7 +442,8 @@ impl Model {
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
-    /// Copies from the shard which items a purge discarded, and checks that the choice is allowed.
+    /// Removes from the model the items that the shard's purge discarded, and checks that the purge was allowed to
+    /// discard those items.
     pub fn purge(&mut self, name: &str, most: u32, seen: &BTreeMap<u64, ItemView>) -> Outcome {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let gone: Vec<u64> = queue.items.keys().filter(|number| !seen.contains_key(number)).copied().collect();

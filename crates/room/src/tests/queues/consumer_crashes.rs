@@ -6,7 +6,7 @@ use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{FailureKind, Outcome, Overflow, SettingsPatch, StreamEvent};
 
-/// Time for which an item is isolated after one crash in which its consumer held several items.
+/// Time for which an item waits for an idle consumer after one crash of a consumer that held several items.
 const ISOLATION_MS: u64 = 20_000;
 const HOUR_MS: u64 = 60 * MINUTE;
 

@@ -219,8 +219,8 @@ fn lease_command_that_stops_after_too_many_expired_items_wakes_consumers() {
 #[test]
 fn lease_reads_only_the_items_it_delivers() {
     let mut shard = Shard::with_room();
-    // Give every item a priority, so that each has its own record. The test deletes the record of `low` to prove that
-    // the lease does not read it.
+    // Send every item with a priority, because an item with a priority is stored in a record of its own. The test
+    // deletes the record of `low` to prove that the lease command does not read that record.
     shard.run(send_each(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
     let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
     assert!(crate::TableReads::get(&shard.tables, &low).unwrap().is_some(), "the item has its own record");

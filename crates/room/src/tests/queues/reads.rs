@@ -245,7 +245,7 @@ fn attempt_number_is_returned_only_for_in_flight_items() {
 #[test]
 fn queue_stats_report_age_rates_and_dead_letters() {
     let mut shard = Shard::with_room();
-    // Start exactly at the beginning of one of the 10-second windows over which rates are measured.
+    // The queue measures its rates over 10-second windows. Start the test exactly at the beginning of a window.
     shard.now = 1_000_000;
     shard.run(make(SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() }));
     let stats =

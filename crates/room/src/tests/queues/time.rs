@@ -145,7 +145,8 @@ fn time_to_live_starts_when_the_delay_ends() {
     }
 }
 
-/// The items are so large that one entry cannot handle all due items.
+/// The items are so large that one `Advance` command reaches its byte limit before it has handled all items with
+/// expired timers.
 #[test]
 fn timer_work_stops_at_the_byte_limit() {
     let large = "x".repeat(1 << 20);

@@ -21,9 +21,9 @@ pub enum Place {
         lease_ms: u64,
         consumer: String,
         receiver: u64,
-        /// True if a receive call got the item while it was suspected of crashing a consumer.
+        /// True if a unary receive call got this item while the item was suspected of having crashed a consumer.
         is_suspect: bool,
-        /// Kind of failure to record for the delivery, set if the client has disconnected.
+        /// Set if the consumer's client has disconnected. Holds the kind of failure to record if this delivery fails.
         lost: Option<FailureKind>,
     },
 }
@@ -37,8 +37,8 @@ pub struct Item {
     pub dead: Option<DeadLetter>,
     pub place: Place,
     pub attempts: u32,
-    /// Number of deliveries that do not count as attempts: the consumer returned the item unprocessed, or crashed while
-    /// it held several items.
+    /// Number of this item's deliveries that do not count as attempts. A delivery does not count if the consumer
+    /// returned the item unprocessed, or crashed while holding several items.
     pub released: u32,
     pub send_time: u64,
     pub failures: Vec<Failure>,
@@ -51,7 +51,8 @@ pub struct Queue {
     pub last: u64,
     /// Attempt and time of each acknowledgement, by item number.
     pub acked: BTreeMap<u64, (u32, u64)>,
-    /// Delayed items that a consumer without deliveries may receive earlier.
+    /// Items that may have crashed a consumer. These items are delayed, but an idle consumer may receive them before
+    /// the delay ends.
     pub suspects: BTreeSet<u64>,
     /// Item number and expiry time of each message id.
     pub messages: BTreeMap<Bytes, (u64, u64)>,
@@ -144,8 +145,9 @@ impl Queue {
         all.filter(|end| *end >= now).collect()
     }
 
-    /// Returns the items with expired leases, and how their deliveries fail. Two leases of one consumer are attributed
-    /// to the same crash if their deadlines are at most half of the shorter lease apart.
+    /// Returns the items whose leases have expired, each with the kind of failure to record. Two expired leases of one
+    /// consumer count as one crash if their deadlines are close together. Close means at most half the duration of the
+    /// shorter lease apart.
     pub fn ended_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
         let mut ended = BTreeMap::new();
         for (number, item, consumer) in self.leased() {
@@ -183,14 +185,14 @@ impl Queue {
         bound > 0 && self.leased().filter(|(_, _, by)| *by == consumer).count() >= bound
     }
 
-    /// True if a stream or a receive call of this consumer may receive an item that is suspected of crashing a
-    /// consumer.
+    /// True if this consumer may receive an item that is suspected of having crashed a consumer. A stream must hold no
+    /// lease at all. For a unary receive call, the consumer must hold no other suspected item.
     pub fn may_receive_suspect(&self, consumer: &str, is_stream: bool) -> bool {
         let is_suspect = |item: &Item| matches!(item.place, Place::Leased { is_suspect: true, .. });
         !self.leased().any(|(_, item, by)| by == consumer && (is_stream || is_suspect(item)))
     }
 
-    /// Drops the recorded expired leases of consumers that hold no lease.
+    /// Forgets the history of expired leases for each consumer that currently holds no lease.
     pub fn forget_expired_leases_of_idle_consumers(&mut self) {
         let holders: BTreeSet<String> = self.leased().map(|(_, _, consumer)| consumer.to_owned()).collect();
         self.losses.retain(|consumer, _| holders.contains(consumer));
@@ -223,8 +225,9 @@ impl Queue {
         }
     }
 
-    /// Requeues an item, with a delay if `wait` is not 0. Without a delay the item becomes ready, or is isolated if it
-    /// may have crashed its consumer.
+    /// Puts an item back in the queue, delayed by `wait` milliseconds. If `wait` is 0, the item becomes ready
+    /// immediately. The exception is an item that may have crashed its consumer: that item is delayed for a limited
+    /// time, during which only an idle consumer may receive it.
     pub fn requeue_after_failure(&mut self, number: u64, wait: u64, now: u64) {
         let item = self.items.get_mut(&number).unwrap();
         item.place = match wait {

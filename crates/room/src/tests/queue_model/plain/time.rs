@@ -1,4 +1,5 @@
-//! Copies the effects of timers from the shard into the model, and checks that they are allowed.
+//! Copies into the model what the shard's timers did, such as expiring leases, and checks that the timers fired on
+//! time.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +13,8 @@ use crate::read::{ItemStatus, ItemView};
 const SPACING_MS: u64 = 20;
 
 impl Model {
-    /// Copies the effects of timers on items from the shard, and checks that none fired early. If `is_done`, also
-    /// checks that none is overdue.
+    /// Copies into the model what the shard's timers did to items, such as ending a lease or a delay. Checks that no
+    /// timer fired early. If `is_done`, also checks that no timer is overdue.
     pub fn follow(&mut self, seen: &BTreeMap<String, BTreeMap<u64, ItemView>>, is_done: bool) {
         let (now, mut is_seen) = (self.now, false);
         let must = |at: u64| is_done && at + SPACING_MS < now;
@@ -78,7 +79,7 @@ impl Model {
         self.next_revision(is_seen);
     }
 
-    /// Drops the acknowledgements that the shard has expired, and checks that none expired early.
+    /// Drops from the model the ack records that have expired in the shard. Checks that no ack record expired early.
     pub fn sync_expired_acks_from_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {

@@ -31,7 +31,7 @@ fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
     (0..3).for_each(|_| assert_eq!(receive_one_by_unary_call(&mut shard).len(), 1));
     shard.run(lease_command_for_consumer("another", 1, 0));
     shard.wait(30_001);
-    // The work limit of 3 lets the first `Advance` expire only the leases of items 1 and 2.
+    // Limit the first `Advance` command to 3 units of work, which is enough to expire only the leases of items 1 and 2.
     assert_eq!(shard.run(advance(3)), Outcome::Advanced { more: true });
     audit(&shard.tables);
     shard.advance();
@@ -197,8 +197,9 @@ fn receive_calls_of_one_consumer_hold_one_crash_suspect_item_at_a_time() {
 
 #[test]
 fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
-    // Test the crash both reported by the host and unreported. An unreported crash is noticed only when the leases
-    // expire after 30 seconds. By then the isolation of item 2 has ended, so that item is ready instead of delayed.
+    // Run the test twice: once the host reports the consumer's crash, and once it does not. The queue notices an
+    // unreported crash only when the leases expire after 30 seconds. Item 2 is delayed for less than 30 seconds after
+    // the first crash, so in the unreported case item 2 is ready again.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
         let mut shard = shard_with_expired_leases_of_one_worker(attempts(1), 2);
         shard.run(send(&["new"]));
