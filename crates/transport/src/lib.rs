@@ -1,11 +1,12 @@
 //! Peer transport: calls between the replicas of two nodes, over a few long-lived gRPC streams.
 //!
-//! Implements the peer traits of `conclave-raft`. There is one stream, on its own connection, for each ordered node
-//! pair and lane (traffic class). All groups share it, and each message carries the frames that queued up while the
-//! previous one was being sent. Heartbeats of many groups are thus batched without a timer.
+//! Implements the peer traits of `conclave-raft`. A node opens one stream to each peer for each traffic class (`Lane`):
+//! votes and heartbeats, appends, and snapshots. Each stream has its own connection, and all Raft groups share the
+//! stream. Each gRPC message carries all the calls or answers that queued up while the previous message was being sent.
+//! This batches the heartbeats of many groups without a timer.
 //!
-//! This crate must not know openraft, what a call means, or the cluster table: the host gives [`GrpcTransport`] the
-//! addresses and reads other nodes' clocks from [`PeerClocks`].
+//! This crate must not depend on openraft, on the contents of a call, or on the cluster's table of nodes. The host
+//! passes the peers' addresses to [`GrpcTransport`], and reads the peers' clocks from [`PeerClocks`].
 //!
 //! Start with [`handshake`] (peer authentication), then [`grpc_transport`] (the client side) and [`service`] (the
 //! server side).

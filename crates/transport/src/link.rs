@@ -44,9 +44,11 @@ pub(crate) struct LinkHandle {
 
 #[derive(Default)]
 struct LinkState {
-    /// The error that took the stream down. `None` while it is unused, connecting for the first time, or up.
+    /// The error that took the stream down. `None` if the stream is up, has never been used, or is connecting for the
+    /// first time.
     down: Mutex<Option<PeerError>>,
-    /// Notified on every call, to trigger a connection attempt.
+    /// Notified whenever a caller sends a call. If the stream is not connected, the stream's task wakes up and
+    /// connects.
     wanted: Notify,
 }
 
@@ -138,7 +140,8 @@ impl Link {
 
     async fn open(&self) -> Result<PeerConnection, PeerError> {
         let channel = self.dial().await?;
-        // Capacity 1: while one message waits to be sent, frames accumulate for the next.
+        // The channel holds one gRPC message. While that message waits to be sent, new calls queue up and are batched
+        // into the next message.
         let (outbound, messages) = mpsc::channel(1);
         let hello = self.context.identity.hello(self.target.node, self.lane);
         let sent = outbound.send(hello_message(hello, self.context.clocks.own())).await;
@@ -185,8 +188,8 @@ impl Link {
             reason = send_calls(&mut self.queue, &line.outbound, &pending, self.lane, &context) => reason,
             status = receive_answers(&mut line.inbound, line.peer, &pending, &context.clocks) => self.lost(status),
         };
-        // Mark the stream as down before failing the pending calls, so that an immediate retry fails too instead of
-        // being queued.
+        // Mark the stream as down before failing the unanswered calls. A caller that retries immediately then gets an
+        // error, instead of queueing its call on the dead stream.
         *self.state.down.lock() = Some(reason.clone());
         pending.fail(&reason);
         reason
@@ -226,7 +229,8 @@ async fn send_calls(
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut next_id = 1;
     loop {
-        // Reserve capacity before packing, so that the message includes all calls queued while the stream was busy.
+        // Wait for space in the outbound channel before building the message. The message then includes all calls that
+        // were queued during the wait.
         let Ok(room) = outbound.reserve().await else {
             return PeerError::Unreachable("the stream has ended".into());
         };
@@ -301,7 +305,7 @@ impl Pending {
     }
 
     fn answer(&self, frame: PeerFrame) {
-        // The call is missing here if its deadline has passed.
+        // The map may no longer hold the call: calls are removed after their deadline has passed.
         let waiting = self.calls.lock().remove(&frame.request_id);
         if let Some(answer) = waiting {
             let _ = answer.send(answer_from_frame(frame));

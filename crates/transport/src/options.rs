@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use conclave_network::Network;
 
-/// Maximum size of a call's body; a larger call is rejected before it is sent. Large enough for an append that carries
-/// the largest unary client request as one log entry, including all overhead.
+/// Maximum size of a call's body. The transport rejects a larger call without sending it. The limit is large enough for
+/// a Raft append whose single entry holds the largest unary client request, including all overhead.
 pub const MAX_BODY_BYTES: usize = (4 << 20) + (512 << 10);
 
-/// Maximum size of one gRPC message: the largest body plus a full batch of small frames. Earlier versions accept the
-/// same size.
+/// Maximum size of one gRPC message: the largest call body plus a full batch of small calls. Earlier releases of
+/// Conclave have the same limit.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 5 << 20;
 
 #[derive(Debug, Clone)]
@@ -22,19 +22,20 @@ pub struct PeerTransportOptions {
     pub keepalive_timeout: Duration,
     /// Minimum and maximum reconnect delay; the delay doubles after each attempt. Default 20 ms and 1 s.
     pub backoff: (Duration, Duration),
-    /// Maximum number of frames queued on one stream to one node. More are rejected as busy. 64 to 1,024, default
-    /// 1,024.
+    /// Maximum number of calls that wait to be sent on one stream to a peer. Further calls fail with `PeerError::Busy`.
+    /// Range 64 to 1,024, default 1,024.
     pub queue_frames: usize,
-    /// Maximum number of unanswered calls on one stream to one node. Default 8,192: two for each of 4,096 groups.
+    /// Maximum number of unanswered calls on one stream to a peer. Default 8,192, which allows two calls for each of
+    /// 4,096 Raft groups.
     pub pending_calls: usize,
-    /// Size at which no more frames are added to a message. Default 256 KiB: amortises the overhead without blocking
-    /// the stream for long.
+    /// Size at which the sender stops adding calls or answers to a gRPC message. Default 256 KiB: large enough to
+    /// amortise the overhead per message, and small enough not to block the stream for long.
     pub message_bytes: usize,
-    /// Maximum number of received frames queued for one group. Default 64.
+    /// Maximum number of received calls that are queued for one Raft group. Default 64.
     pub group_frames: usize,
-    /// Maximum number of received frames of one stream that are queued or being handled. Default 4,096.
+    /// Maximum number of calls received on one stream that are queued or running. Default 4,096.
     pub stream_frames: usize,
-    /// Maximum total body size of one stream's queued and running frames. Default 64 MiB.
+    /// Maximum total body size of the calls received on one stream that are queued or running. Default 64 MiB.
     pub stream_bytes: usize,
     /// Interval at which a node sends its wall clock time to peers. Default 1 s.
     pub clock_interval: Duration,

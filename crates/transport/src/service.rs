@@ -23,8 +23,8 @@ use crate::link::LinkContext;
 use crate::options::MAX_MESSAGE_BYTES;
 use dispatch::Dispatcher;
 
-/// Capacity of a stream's response queue. When it is full the stream is no longer read, which applies backpressure to
-/// the peer.
+/// Capacity of a stream's queue of outgoing responses. While the queue is full, this node stops reading calls from the
+/// stream, which applies backpressure to the peer.
 const ANSWER_QUEUE: usize = 1_024;
 
 /// The service for the host's internal listener. Its tasks belong to `transport` and end with it.
@@ -93,7 +93,8 @@ impl PeerStream {
     async fn serve(self, inbound: Streaming<MuxMessage>, dispatcher: Dispatcher, answers: mpsc::Receiver<PeerFrame>) {
         tokio::select! {
             () = self.context.cancelled.cancelled() => {
-                // Best effort: the error is dropped if the peer is not reading.
+                // Try to tell the peer why the stream ends. If the outbound channel is full or closed, the status is
+                // dropped.
                 let _ = self.outbound.try_send(Err(Status::unavailable("the node is stopping")));
             }
             () = self.receive(inbound, dispatcher) => {}

@@ -166,7 +166,8 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_with_the_limit() {
 async fn slow_group_answers_busy_without_blocking_other_groups() {
     let (ann, bob) = pair().await;
     let limit = PeerTransportOptions::default().group_frames;
-    // One call runs, `limit` calls are queued, and the last one exceeds the limit.
+    // The handler blocks on the first call, and the next `limit` calls fill the group's queue. The last call does not
+    // fit into the queue.
     let calls: Vec<_> = (0..limit + 2)
         .map(|_| tokio::spawn(ann.transport.call(bob.at(None), Lane::Data, call(9, "slow"), DEADLINE)))
         .collect();

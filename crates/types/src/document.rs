@@ -1,8 +1,8 @@
 //! Document metadata that is available without loading the document: its number, and the Yjs clocks of its updates.
 //!
-//! In a Yjs document every client numbers its insertions with a counter, its clock. An update is described by the
-//! clocks that it adds and the clocks that it depends on. Comparing these numbers is enough to decide whether the
-//! update may be applied.
+//! In a Yjs document every client numbers its insertions with a counter, called its clock. An update is described by
+//! the clock ranges that it adds and the clocks that it depends on. Comparing these clocks with the document's state
+//! vector is enough to decide whether the update may be applied.
 
 /// A document's number inside its room, from 1 in order of creation; never reused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -20,7 +20,7 @@ pub struct AddedClocks {
     pub to: u64,
 }
 
-/// A dependency of an update: the document must hold all of this client's clocks below `clock`.
+/// A dependency of an update: the document must already contain every insertion by `client` with a clock below `clock`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequiredClock {
     pub client: YjsClient,
@@ -32,11 +32,13 @@ pub struct RequiredClock {
 pub struct UpdateClocks {
     /// One non-empty range per client, sorted by client.
     pub added: Vec<AddedClocks>,
-    /// Clocks that the document must already hold: at most one per client, sorted by client. Each range in `added`
-    /// implicitly requires its `from` clock, so dependencies that those ranges cover are omitted.
+    /// Clocks that the document must have reached before the update can be applied: at most one per client, sorted by
+    /// client. Dependencies that `added` already implies are omitted. For example, adding clocks `5..8` of a client
+    /// implies that the document must have reached clock 5 of that client.
     pub required: Vec<RequiredClock>,
-    /// True if the update deletes something. Deletions do not advance Yjs clocks, so clocks cannot tell whether the
-    /// document already has them. Such an update is therefore kept even if it adds nothing.
+    /// True if the update deletes something. Deletions do not advance Yjs clocks, so the state vector does not show
+    /// whether the document already has a deletion. An update with deletions is therefore stored even if it inserts
+    /// nothing new.
     pub deletes: bool,
 }
 
@@ -50,8 +52,10 @@ pub enum Fit {
     New,
     /// The document already holds the whole update.
     Known,
-    /// The update cannot be applied: the document lacks an update that it depends on, or already holds only a part of
-    /// one of its clock ranges.
+    /// The update cannot be applied, for one of two reasons:
+    ///
+    /// - The document lacks an earlier update that this update depends on.
+    /// - The document contains some, but not all, of a clock range that this update adds.
     Gap,
 }
 

@@ -7,7 +7,8 @@ use std::str::FromStr;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Slot(pub u16);
 
-/// A fixed group of slots: the unit of replication and placement. 0-based, below the cluster's shard count.
+/// Identifies a shard: a fixed set of hash slots that is replicated and assigned to hosts as one unit. Shards are
+/// numbered from 0 to the cluster's shard count minus 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
@@ -53,8 +54,8 @@ pub struct RoomUid {
     pub number: RoomNumber,
 }
 
-/// Numbers the successive streams of a session. Each new stream gets the next number when the host accepts it. From
-/// then on, frames from streams with a lower number are rejected.
+/// Numbers the successive gRPC streams of a session. Each new stream gets the next number when the host accepts it.
+/// Once a new stream is accepted, the host rejects frames from the session's older streams.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttachmentNumber(pub u64);
 

@@ -1,5 +1,5 @@
-//! Limits that apply to clients, each with its unit and rationale. `Welcome` and `GetLimits` report the ones a client
-//! needs.
+//! Limits that apply to clients, each with its unit and rationale. A client learns the limits that it needs from the
+//! `GetLimits` call, or from the `Welcome` frame at the start of a session.
 
 /// Number of hash slots in a cluster. It can never change, because stored keys contain the slot.
 pub const SLOTS: u16 = 16_384;
@@ -14,12 +14,14 @@ pub const MAX_FRAME_BYTES: usize = MAX_UPDATE_BYTES + (64 << 10);
 pub const MAX_UNARY_BYTES: usize = 4 << 20;
 /// Maximum size of a queue item's body.
 pub const MAX_ITEM_BYTES: usize = 256 << 10;
-/// Maximum number of items or deliveries in one send, acknowledgement or receive. The result of each call is stored to
-/// answer retries, and this limit keeps it small.
+/// Maximum number of items or deliveries in one send, acknowledgement or receive. The room stores the result of each
+/// call to answer retries, and this limit keeps the stored result small.
 pub const MAX_BATCH_ITEMS: usize = 128;
-/// Maximum number of write frames in a session whose replies the client has not acknowledged.
+/// Maximum number of unacknowledged writes in a session. A write counts until the client confirms that it has received
+/// the reply.
 pub const MAX_UNACKNOWLEDGED_FRAMES: usize = 1_024;
-/// Maximum total size of a session's unacknowledged frames. A larger frame is allowed if no other is in flight.
+/// Maximum total size of a session's unacknowledged frames. A single frame may exceed this limit if it is the only
+/// frame in flight.
 pub const MAX_UNACKNOWLEDGED_BYTES: usize = 1 << 20;
 /// Time for which an idle session can still be resumed, counted from its last write.
 pub const SESSION_EXPIRY_MS: u64 = 10 * 60 * 1_000;
@@ -27,8 +29,8 @@ pub const SESSION_EXPIRY_MS: u64 = 10 * 60 * 1_000;
 pub const REQUEST_ID_EXPIRY_MS: u64 = 10 * 60 * 1_000;
 /// Maximum length of a `request_id`.
 pub const MAX_REQUEST_ID_BYTES: usize = 64;
-/// Time for which an acknowledged delivery is remembered. This distinguishes a repeated acknowledgement from one that
-/// came too late.
+/// Time for which a queue remembers that a delivery was acknowledged. During this time, the queue can tell a retried
+/// ack from an ack that arrived too late.
 pub const ACK_RETENTION_MS: u64 = 10 * 60 * 1_000;
 /// Lease duration of a delivery if the receiver does not specify one.
 pub const DEFAULT_LEASE_MS: u64 = 30_000;
@@ -36,8 +38,8 @@ pub const DEFAULT_LEASE_MS: u64 = 30_000;
 pub const LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
 /// Longest wait of one receive.
 pub const MAX_RECEIVE_WAIT_MS: u64 = 60_000;
-/// Default and allowed range for the number of a queue's deliveries that may be leased at once. The number is limited
-/// because the check for expired leases scans all leased deliveries.
+/// Default and allowed range for the maximum number of unacknowledged deliveries in one queue. The number must be
+/// limited, because finding expired leases takes a scan of all unacknowledged deliveries.
 pub const DEFAULT_MAX_IN_FLIGHT: u32 = 1_000;
 pub const MAX_IN_FLIGHT_RANGE: std::ops::RangeInclusive<u32> = 1..=10_000;
 /// Default and maximum for the number of deliveries after which an item is dead-lettered.
@@ -78,17 +80,18 @@ pub const MAX_LABEL_VALUE_BYTES: usize = 4 << 10;
 /// Maximum number and total encoded size of the commands in one log entry.
 pub const MAX_BATCH_COMMANDS: usize = 1_024;
 pub const MAX_BATCH_BYTES: usize = 256 << 10;
-/// Maximum size of one document update. It is large because a pasted image is a single value, which cannot be split.
+/// Maximum size of one document update. The limit is large because a pasted image is a single Yjs value, which cannot
+/// be split across updates.
 ///
-/// The bound comes from the transports: gRPC clients accept 4 MiB messages, and hosts of all versions accept 4 MiB
-/// entries from their leader. Earlier versions reject updates above 512 KiB from a client.
+/// An update must fit into 4 MiB. gRPC clients accept messages up to that size, and hosts of all versions accept Raft
+/// entries up to that size. Earlier versions of Conclave reject a client's update if it exceeds 512 KiB.
 pub const MAX_UPDATE_BYTES: usize = 3 << 20;
 /// Size into which updates are split where possible, to avoid large log entries and slow transfers.
 pub const UPDATE_PART_BYTES: usize = 512 << 10;
 /// Maximum stored size of a document's updates. The whole document is sent to each client that opens it.
 pub const MAX_DOCUMENT_BYTES: u64 = 32 << 20;
-/// Time for which a room recognises a client's copy of a deleted or renamed document. It must be long, because a laptop
-/// may wake from a long sleep and push its old copy.
+/// Time for which a room remembers a deleted or renamed document, in order to recognise updates from clients that still
+/// have the old document. The time must be long, because a laptop may wake from a long sleep and push its old copy.
 pub const FORMER_DOCUMENT_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
 /// Maximum size of a document's JSON in one response. gRPC clients accept 4 MiB messages by default, of which 64 KiB
 /// are reserved for the rest of the message.
@@ -112,7 +115,8 @@ pub const MAX_UPDATE_NESTING: usize = 64;
 /// Maximum size of one awareness payload: enough for a name, colour, selection and a 128 by 128 pixel avatar as a data
 /// URL. Every cursor move sends the payload to all clients of the document, so larger images should be linked by URL.
 pub const MAX_AWARENESS_BYTES: usize = 64 << 10;
-/// Time for which awareness state is kept for clients that open the document later.
+/// Time for which a host keeps a client's Yjs awareness state (cursor and selection), to send it to clients that open
+/// the document later.
 pub const AWARENESS_EXPIRY_MS: u64 = 30_000;
 /// Maximum size of a message's body.
 pub const MAX_MESSAGE_BYTES: usize = 256 << 10;
@@ -127,7 +131,8 @@ pub const DEFAULT_MAX_LOG_BYTES: u64 = 256 << 20;
 pub const MAX_LOG_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;
 /// Allowed range for the maximum age of messages in a room's log.
 pub const LOG_AGE_RANGE_MS: std::ops::RangeInclusive<u64> = 60_000..=3_650 * 24 * 60 * 60 * 1_000;
-/// Number of document creations, renames and deletions that a room retains for watchers that reconnect.
+/// Number of recent document creations, renames and deletions that a room keeps. A client that watches the room's
+/// documents uses them to catch up after a reconnect.
 pub const MAX_DOCUMENT_CHANGES: u64 = 10_000;
 /// Maximum number of participants attached to a room at once.
 pub const MAX_PARTICIPANTS: usize = 1_000;
@@ -139,18 +144,19 @@ pub const DEFAULT_PRESENCE_LEASE_MS: u64 = 30_000;
 pub const PRESENCE_LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 5_000..=5 * 60 * 1_000;
 /// Maximum number of subscriptions in one session.
 pub const MAX_SUBSCRIPTIONS: usize = 1_000;
-/// Maximum size of a state entry's value.
+/// Maximum size of one value in a room's key-value state.
 pub const MAX_ENTRY_BYTES: usize = 256 << 10;
-/// Allowed range for a state entry's time to live.
+/// Allowed range for the time to live of an entry in a room's key-value state.
 pub const ENTRY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60 * 60 * 1_000;
-/// Default and allowed range for the number of a room's state entries.
+/// Default and allowed range for the maximum number of entries in a room's key-value state.
 pub const DEFAULT_MAX_ENTRIES: u64 = 100_000;
 pub const MAX_ENTRIES_RANGE: std::ops::RangeInclusive<u64> = 1..=10_000_000;
-/// Default and allowed range for the number of changes of its state entries that a room keeps. A condition on a prefix
-/// may have to read all of them.
+/// Default and allowed range for the number of recent changes to its key-value state that a room keeps. Checking a
+/// write's `UnchangedPrefix` condition may require reading all the kept changes.
 pub const DEFAULT_MAX_CHANGES: u64 = 10_000;
 pub const MAX_CHANGES_RANGE: std::ops::RangeInclusive<u64> = 1..=100_000;
-/// Default limits on the total size of a room's state entries and of their kept changes, and the allowed range of both.
+/// Default size limits for a room's key-value state: one for all current entries, and one for the history of recent
+/// changes. `STATE_BYTES_RANGE` is the allowed range for both limits.
 pub const DEFAULT_MAX_STATE_BYTES: u64 = 1 << 30;
 pub const DEFAULT_MAX_CHANGE_BYTES: u64 = 256 << 20;
 pub const STATE_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;

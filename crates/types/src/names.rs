@@ -93,7 +93,7 @@ name!(
     "must be 1 to 512 bytes of UTF-8 without control characters"
 );
 name!(
-    /// The start of the keys of some state entries. The empty prefix matches all keys.
+    /// A prefix that selects keys in a room's key-value state. The empty prefix matches all keys.
     KeyPrefix,
     "prefix",
     is_key_prefix,

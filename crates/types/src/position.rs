@@ -2,7 +2,8 @@
 
 use std::fmt;
 
-/// Position in one room's history. It starts at 0, and each command visible to participants adds 1.
+/// Position in one room's history. A room starts at revision 0. Each command that makes a change visible to the room's
+/// clients increments the revision.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision(pub u64);
 

@@ -1,8 +1,8 @@
-//! Selects some of a room's state entries by their keys.
+//! Selects entries of a room's key-value state by key or by key prefix.
 
 use crate::{EntryKey, KeyPrefix};
 
-/// The entries that a request is about: a single key, or all keys with a prefix.
+/// Selects the entries of a room's key-value state that a request applies to: a single key, or all keys with a prefix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeySelector {
     Key(EntryKey),

@@ -85,7 +85,8 @@ pub enum Call {
         queue: u16,
         deliveries: Vec<Delivery>,
     },
-    /// Nacks or rejects deliveries. The reply has the same form as for an ack, with `Acked` meaning success.
+    /// Nacks or rejects deliveries. The reply is recorded as `Answer::Acked`, in which `AckResult::Acked` means that
+    /// the nack succeeded.
     Nack {
         queue: u16,
         deliveries: Vec<Delivery>,
@@ -141,7 +142,7 @@ pub enum Answer {
     Done,
     Sent {
         first_item: u64,
-        /// Indexes of the values that were dropped as duplicates by message id.
+        /// Positions in the send of the items that the queue dropped because it had already seen their message id.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         duplicates: Vec<u32>,
     },
@@ -170,19 +171,19 @@ pub enum AckResult {
     Unspecified,
 }
 
-/// Messages that one client following a room's log received, across all its resumptions.
+/// The messages that one subscriber of a room's message log received, across all its reconnects.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Transcript {
     pub follower: u32,
     pub room: usize,
     /// The messages, in the order they were received.
     pub heard: Vec<LoggedMessage>,
-    /// The client's cursor: it should have received every message up to this revision.
+    /// Revision up to which the subscriber should have received every message. The subscriber resumes from this
+    /// revision after a reconnect.
     pub complete_to: u64,
-    /// Number of times that the client resumed from its cursor.
+    /// Number of times that the subscriber reconnected and resumed from `complete_to`.
     pub resumes: u32,
-    /// Descriptions of interruptions: gaps in the log that the server reported, and attempts to resume that it
-    /// rejected.
+    /// Describes each time that the server reported a gap in the message log, or refused to resume the subscription.
     pub breaks: Vec<String>,
 }
 
@@ -225,7 +226,7 @@ pub struct DocumentCopy {
     pub document: u16,
     pub reader: String,
     pub text: String,
-    /// The state vector; `None` for a reader that gets only the text.
+    /// The document's Yjs state vector; `None` if the reader fetched only the document's text.
     pub clocks: Option<Vec<(u64, u64)>>,
 }
 
@@ -276,8 +277,8 @@ impl Operation {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
 
-    /// Returns true if the operation certainly created a new revision. A receive never counts, because its reply may
-    /// repeat an earlier one that was lost.
+    /// Returns true if the operation certainly created a new revision. Always false for a receive: if the first reply
+    /// was lost, the server may repeat that reply with its old revision.
     pub fn made_a_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,
@@ -299,7 +300,7 @@ impl Operation {
         }
     }
 
-    /// Returns true if the call writes something new that readers can see.
+    /// Returns true for a send, a document update, or a post that is not a deliberate repetition.
     pub fn is_write(&self) -> bool {
         matches!(self.call, Call::Post { again: false, .. } | Call::Send { .. } | Call::Push { .. })
     }

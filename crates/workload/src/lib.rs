@@ -1,7 +1,7 @@
 //! A test workload that records every request and reply in a history, and the checker for that history.
 //!
-//! [`load`] uses only the public client, so it runs against both real processes under fault injection and simulated
-//! hosts. [`checks`] are pure functions. This crate must not know how faults are injected.
+//! [`load`] uses only the public client API. The same workload can therefore run against real processes and against
+//! simulated hosts. [`checks`] are pure functions. This crate must not know how faults are injected.
 
 pub mod checks;
 pub mod dice;

@@ -1,11 +1,13 @@
 //! The workload of every fault test: writers, consumers, editors, readers and log subscribers in several rooms.
 //!
-//! Each of these is an actor: a task that a timer wakes at a fixed interval. On each such turn the actor makes one
-//! request or a small burst, and records the outcome. A request without a reply is recorded as *unknown*, never as
-//! failed. After an error the actor opens a new session, so the workload runs until it is stopped. [`Workload::finish`]
-//! stops the actors, reads all data back, and returns the history for [`crate::checks::verify_history`].
+//! Each of these clients is an *actor*: a task that a timer wakes at a fixed interval. One wake-up is called a *turn*.
+//! On each turn the actor makes one request or a small burst of requests, and records the outcome. A request without a
+//! reply is recorded as *unknown*, never as failed. An error does not stop an actor: it opens a new session and
+//! continues. [`Workload::finish`] stops the actors, reads all data back, and returns the history for
+//! [`crate::checks::verify_history`].
 //!
-//! After [`MAX_OPERATIONS`] operations, the run continues without load.
+//! Once the history holds [`MAX_OPERATIONS`] operations, the actors stop making requests, and the test continues
+//! without load.
 
 mod actor;
 mod batch;
@@ -44,11 +46,13 @@ use batch::Sizes;
 use listeners::Copy;
 pub use recorder::{Begun, Faults, Recorder};
 
-/// Maximum operations per run: about 100 MiB of history, and several times what a 20-minute run needs.
+/// Maximum number of operations per run. This many operations take about 100 MiB of history. A 20-minute run stays
+/// several times below the limit.
 pub const MAX_OPERATIONS: usize = 500_000;
 /// Number of documents in each room.
 pub const DOCUMENTS: u16 = 2;
-/// Number of actors that run the less frequent operations. `RARE_ROOM` is the permanent room that they use.
+/// Number of tasks that run the less frequent operations, such as creating and deleting rooms. `RARE_ROOM` is a room
+/// for these tasks that is never deleted.
 const RARE_CALLERS: usize = 2;
 const RARE_ROOM: &str = "errands";
 /// Number of sends per thousand that include large items. At this share, large items make up several times as many
@@ -152,8 +156,8 @@ impl Workload {
         self.recorder.clone()
     }
 
-    /// Posts more messages at once than a shard can queue. The shard rejects some of them, and other clients must not
-    /// be affected.
+    /// Posts `posts` messages at once, to overflow the request queue of the room's shard. The shard should reject some
+    /// of the posts without affecting other clients.
     pub fn flood(&mut self, room: usize, posts: u32) {
         let actor = self.actor(room, &self.stop.subscribe());
         self.actors.spawn(poster::flood(actor, posts));

@@ -1,5 +1,5 @@
-//! Extracts Yjs updates and the host's state vector from a document's event stream, for a client's copy of the
-//! document.
+//! Decodes the event stream of an open document into Yjs updates and the server's state vector. Clients use them to
+//! keep their copy of the document up to date.
 
 use anyhow::{Result, bail, ensure};
 use bytes::{Bytes, BytesMut};
@@ -40,7 +40,7 @@ impl Assembly {
 pub enum News {
     /// Yjs updates to apply.
     Updates(Vec<Bytes>),
-    /// The stream has caught up; this is the host's state vector.
+    /// The server has sent all updates that the client was missing. Holds the server's state vector.
     Live(Clocks),
     Nothing,
 }

@@ -1,4 +1,4 @@
-//! Polls for a condition that another process brings about.
+//! Helpers that retry until a condition holds, for example until a cluster is ready.
 
 use std::time::Duration;
 

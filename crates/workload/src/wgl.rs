@@ -1,15 +1,15 @@
 //! A linearizability checker for one object: Wing and Gong's search, with Lowe's memoisation of visited configurations.
 //!
-//! It does not use revisions, so it is independent of the checks that do. An operation with an unknown outcome may be
-//! ordered anywhere after its invocation, including last. The search can take time exponential in the number of
-//! concurrent operations, so [`MAX_CHECKED_OPERATIONS`] and [`MAX_CONFIGURATIONS`] bound it. A history that exceeds the
-//! search limit is reported as too hard, not as correct.
+//! This checker ignores the revisions that the server reports, so it is independent of the revision-based checks. An
+//! operation with an unknown outcome may be ordered anywhere after its invocation, including last. The search can take
+//! time exponential in the number of concurrent operations, so [`MAX_CHECKED_OPERATIONS`] and [`MAX_CONFIGURATIONS`]
+//! bound it. If the search exceeds its limit, the result is `Order::TooHard`, not success.
 
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// Maximum number of operations checked per object. Of a longer history, only this many operations from the start are
-/// checked, and they must be linearizable without the later ones.
+/// Maximum number of operations checked per object. A longer history is truncated to this length, and the truncated
+/// history must be linearizable by itself.
 pub const MAX_CHECKED_OPERATIONS: usize = 400;
 /// Maximum number of configurations (a set of ordered operations and the resulting state) to explore. Beyond it, the
 /// history is reported as too hard to check.
@@ -34,7 +34,8 @@ pub struct Timed<O> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
     Exists,
-    /// No valid order exists. `ordered` is the length of the longest valid partial order found.
+    /// The history is not linearizable. `ordered` is the largest number of operations that the search could put in a
+    /// valid order.
     None {
         ordered: usize,
     },
@@ -113,8 +114,8 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
     while known_ordered < known {
         let Some(event) = events.get(place) else { return Order::None { ordered: most } };
         if event.is_return {
-            // The search reached the return of an operation that it has not placed in the order yet, so an earlier
-            // choice was wrong. Backtrack.
+            // An operation must be ordered before it returns, but the search has reached the return of an unordered
+            // operation. An earlier choice was therefore wrong: undo the last choice.
             let Some((call, before)) = stack.pop() else { return Order::None { ordered: most } };
             let operation = events.0[call].operation;
             state = before;
@@ -187,7 +188,7 @@ mod tests {
     fn linearizable_history_is_accepted() {
         assert_eq!(order_of(&[]), Order::Exists);
         assert_eq!(order_of(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
-        // The operations are concurrent, so either may come first.
+        // Concurrent operations may take effect in either order: here the write takes effect between the two reads.
         assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]), Order::Exists);
         assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]), Order::Exists);
     }
@@ -211,7 +212,8 @@ mod tests {
 
     #[test]
     fn search_over_the_configuration_limit_reports_too_hard() {
-        // Many concurrent writes, and a read that matches none of their orders.
+        // No write stores 99, so the search would have to try all orders of the 40 concurrent writes to reject the
+        // read.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));
         assert_eq!(order_of(&history), Order::TooHard);

@@ -1,7 +1,8 @@
 //! Runs a process with a time limit and passes on its output line by line.
 //!
 //! Invariant: when `run` returns, the process has exited or was killed. On timeout the process is killed with all its
-//! descendants, so that no server of a hung test outlives the run. With [`run_with_watchdog`] this also holds after Ctrl-C.
+//! descendants, so that a hung test leaves no server running. [`run_with_watchdog`] also kills the process and its
+//! descendants after Ctrl-C.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, ExitStatus, Stdio};
@@ -52,7 +53,8 @@ pub fn run_with_watchdog(command: &Command, limit: Duration, on_line: impl FnMut
 fn supervise(mut command: Command, limit: Duration, mut on_line: impl FnMut(&str)) -> Result<End> {
     let name = command.get_program().display().to_string();
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("cannot start {name}"))?;
-    // Keep stdin open until this function returns, because the `leash` watchdog kills its program when stdin closes.
+    // Keep the child's stdin open until this function returns. If the child is the watchdog (see `leash`), closing its
+    // stdin makes it kill the program that it supervises.
     let _input = child.stdin.take();
     let id = child.id();
     let output = child.stdout.take().context("the process has no standard output")?;
@@ -96,7 +98,7 @@ fn forward_lines(mut output: impl BufRead, events: &Sender<Event>) {
     drop(events.send(Event::OutputClosed));
 }
 
-/// Kills a process and all its descendants that have not been reparented.
+/// Kills a process and all its descendants. Misses any orphaned descendant that the kernel has given a new parent.
 fn kill_tree(root: u32) {
     kill(tree(root).iter().map(u32::to_string));
 }
@@ -110,7 +112,8 @@ pub fn kill_own_group() {
     kill(tree(own).iter().map(u32::to_string).chain([group]));
 }
 
-/// Returns `root`, followed by all its descendants that have not been reparented.
+/// Returns `root`, followed by all its descendants. Misses any orphaned descendant that the kernel has given a new
+/// parent.
 fn tree(root: u32) -> Vec<u32> {
     let mut tree = vec![root];
     let parents = process_parent_pairs();

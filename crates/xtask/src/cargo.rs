@@ -1,9 +1,11 @@
 //! Runs cargo with the same settings for every task.
 //!
 //! Invariant: all tasks use one profile, one target directory, one package selection ([`SELECTION`]) and one pair of C
-//! and C++ compilers. Any difference would rebuild RocksDB. There are two exceptions, neither of which builds C++: the
-//! simulation has its own settings ([`Cargo::simulation`]), and the comparison benchmark has its own selection
-//! ([`Cargo::build_comparison`]).
+//! and C++ compilers. If a task changed any of these settings, cargo would rebuild RocksDB. Two builds are exempt,
+//! because they compile no C++:
+//!
+//! - The simulation has its own settings ([`Cargo::simulation`]).
+//! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison`]).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -33,9 +35,8 @@ pub const SUITES: &str = "conclave-tests";
 /// that the simulation can replace.
 const SIMULATION_FLAGS: &str = "--cfg tokio_unstable --cfg getrandom_backend=\"linux_getrandom\"";
 
-/// Environment variable that speeds up compilation, for when compiling takes longer than running. If it is set,
-/// workspace crates get little or no optimisation and no debug information. Third-party crates are unaffected, so they
-/// need no rebuild.
+/// Environment variable that trades run speed for compile speed. If it is set, workspace crates get little or no
+/// optimisation and no debug information. Third-party crates keep their settings, so they need no rebuild.
 const QUICK_BUILD: &str = "CONCLAVE_QUICK_BUILD";
 /// Crates that mostly wait for the processes they start. They are not optimised when [`QUICK_BUILD`] is set.
 const WAITING: [&str; 5] = ["conclave-bench", "conclave-cli", "conclave-fuzz", "conclave-testkit", SUITES];
@@ -57,9 +58,9 @@ fn quick_build_options(profile: &str) -> Vec<String> {
 pub enum Build {
     /// The `conclave` binary and all tests.
     Product,
-    /// The `conclave` binary with crash points and injectable bugs. It is built at the same path as the normal binary;
-    /// see [`Cargo::copy_fault_injection_binary`]. Only the `faults` crate and its dependents are compiled differently, and cargo caches
-    /// both variants.
+    /// The `conclave` binary with crash points and injectable bugs. Cargo writes this binary to the same path as the
+    /// normal binary; see [`Cargo::copy_fault_injection_binary`]. Only the `faults` crate and its dependents differ
+    /// from the normal build, and cargo caches both variants of those crates.
     Faults,
 }
 
@@ -156,8 +157,9 @@ impl Cargo {
         command.args(SELECTION).arg("--locked");
         match build {
             Build::Product => command.args(["--bins", "--tests"]),
-            // Also build one small test. Cargo then enables the same features of third-party crates as in the build of
-            // all tests. With different features, many third-party crates and their dependents would be built twice.
+            // Also build one small test, because dev-dependencies affect which features cargo enables in third-party
+            // crates. Without a test, the features would differ from those of `Build::Product`, and cargo would build
+            // many crates twice.
             Build::Faults => {
                 command.args(["--bin", "conclave", "--test", SMALLEST_TEST, "--features", "conclave-cli/faults"])
             }
@@ -212,10 +214,11 @@ impl Cargo {
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
-    /// Builds the binary `conclave` of another checkout under `output`, and returns its path.
+    /// Builds the binary `conclave` from the checkout at `source` into the folder `output`, and returns the binary's
+    /// path.
     ///
-    /// Third-party crates are shared with this workspace. Cargo runs in this workspace, so that the other checkout's
-    /// configuration does not change how RocksDB is built.
+    /// The build reuses this workspace's compiled third-party crates. Cargo runs from this workspace's folder, so that
+    /// the other checkout's cargo configuration does not change how RocksDB is built.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
         let mut command = self.command_with_options(&[], "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
@@ -254,8 +257,8 @@ impl Cargo {
 
     fn build(&self, what: &[&str]) -> Result<Artifacts> {
         let mut command = self.command("build");
-        // Always build one test too, so that cargo enables the same dependency features for all tasks and compiles each
-        // crate only once (see [`Build::Faults`]).
+        // Always build one test too, because dev-dependencies affect which features cargo enables. With the same
+        // features in all tasks, cargo compiles each crate only once (see [`Build::Faults`]).
         command.args(SELECTION).args(["--test", SMALLEST_TEST]).args(what);
         let artifacts = Cargo::artifacts(command, &what.join(" "))?;
         self.remember()?;

@@ -1,13 +1,15 @@
 //! Adjusts source modification times so that several checkouts can share one target directory.
 //!
-//! Cargo identifies a workspace crate by its path within the workspace, and compares modification times. A source file
-//! that is older than another checkout's artifact would therefore wrongly count as built.
+//! Cargo identifies a workspace crate by its path relative to the workspace, so all checkouts share the crate's
+//! artifacts. Cargo rebuilds a crate only if a source file is newer than those artifacts. After another checkout has
+//! built the crate, cargo would wrongly reuse that checkout's artifacts for this checkout's older sources.
 //!
 //! A file named `checkout` in the target directory records which checkout built the artifacts, with the hash and
-//! modification time of each source. A source whose hash matches the record gets the recorded time, so its artifacts
-//! are reused. Every other source gets the current time, so cargo rebuilds it.
+//! modification time of each source file. If a source file has the recorded hash, this module gives it the recorded
+//! time, so cargo reuses its artifacts. Every other source file gets the current time, so cargo rebuilds it.
 //!
-//! If cargo was run without `cargo xtask`, the record is out of date, and all sources get the current time.
+//! Running cargo directly, without `cargo xtask`, makes the record out of date. In that case all source files get the
+//! current time.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -40,7 +42,8 @@ pub fn claim(root: &Path, target: &Path) -> Result<()> {
     remember(root, target)
 }
 
-/// Records this checkout's sources after a build, for the next checkout that uses the target directory.
+/// Records the hash and modification time of each source file after a build. The next checkout that uses the target
+/// directory compares its own sources with this record.
 pub fn remember(root: &Path, target: &Path) -> Result<()> {
     fs::create_dir_all(target)?;
     let mut note = format!("{}\n", root.display());

@@ -1,4 +1,4 @@
-//! The `ci` task, which checks without writing, and the `fix` task, which applies automatic fixes.
+//! Two xtask commands: `ci` runs the checks without changing any file, and `fix` applies automatic fixes.
 
 use std::process::ExitCode;
 
@@ -41,9 +41,9 @@ const CHECKS: [Check; 5] = [
     Check { name: "golden files", subcommand: "test", arguments: &GOLDEN, environment: &[] },
 ];
 
-/// Cargo arguments for the tests that compare the API descriptor, the sample configuration and the metrics reference
-/// with the committed files. They select the same packages as all other tasks, because a different selection would
-/// rebuild dependencies.
+/// Cargo arguments for the golden-file tests, which compare generated output with committed files: the API descriptor,
+/// the sample configuration and the metrics reference. The arguments select the same packages as all other tasks,
+/// because a different selection would rebuild dependencies.
 const GOLDEN: [&str; 11] = [
     SELECTION[0],
     SELECTION[1],

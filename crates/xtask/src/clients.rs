@@ -1,8 +1,8 @@
-//! Builds the example clients in other languages for the `clients` suite, using each language's usual tools.
+//! Builds the example clients in other languages for the `clients` test suite, using each language's usual tools.
 //!
-//! They are built and cached next to the target directory, in a folder named after a hash of their sources. If a
-//! language's tools or packages are unavailable, this is printed and its test is skipped. If they are available and the
-//! program does not compile, its test fails.
+//! The clients are built and cached next to the target directory, in a folder named after a hash of their sources. If a
+//! language's tools or packages are unavailable, the task prints a notice and the suite skips that language's test. If
+//! a client does not compile although its tools and packages are available, its test fails.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -18,19 +18,19 @@ use crate::bounded;
 pub const VARIABLE: &str = "CONCLAVE_CLIENTS";
 
 const FOLDER: &str = "tests/clients";
-/// Folder of the proto files. The clients' build scripts also read this folder, by a path relative to their own.
+/// Folder of the proto files. Each example client's build script also refers to this folder, by a relative path.
 const PROTOS: &str = "proto";
 const LANGUAGES: [&str; 4] = ["python", "node", "go", "java"];
 /// Script that checks for the language's tools and downloads packages. If it fails, that language's test is skipped.
 const FETCH: &str = "fetch.sh";
-/// Script that compiles the client. If it fails after [`FETCH`] succeeded, that language's test fails. Node has nothing
-/// to compile.
+/// Script that compiles the example client of one language. If this script fails after [`FETCH`] succeeded, that
+/// language's test fails. The Node.js client needs no compilation.
 const BUILD: &str = "build.sh";
-/// Marker file that is written when [`FETCH`] succeeds; [`BUILT`] is the same for [`BUILD`]. The `clients` suite checks
-/// for this file to tell missing tools from a failed build.
+/// Marker files: this one is written when [`FETCH`] succeeds, and [`BUILT`] when [`BUILD`] succeeds. The `clients` test
+/// suite uses the markers to distinguish missing tools from a failed build.
 const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
-/// Time limit per script. Each takes up to a minute without caches.
+/// Time limit for each fetch or build script. A script takes up to a minute when nothing is cached.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(4 * 60);
 
 /// Builds a client for each language whose tools are installed, and returns their folder.

@@ -38,7 +38,7 @@ impl Peer {
 
     pub fn purpose(self) -> Purpose {
         match self {
-            // These need no system packages beyond those for the build.
+            // The NATS and Yjs comparisons need only the system packages that building Conclave needs.
             Peer::Nats | Peer::Yjs => Purpose::Build,
             Peer::RabbitMq => Purpose::RabbitMq,
         }

@@ -1,7 +1,8 @@
-//! Checks that no crate depends on a later layer, as ARCHITECTURE.md requires.
+//! Checks that no crate depends on a crate in an outer layer. ARCHITECTURE.md defines the layers.
 //!
-//! The rules are tables in [`rules`]. They are checked against the dependency graph from `cargo metadata` ([`graph`]).
-//! A new dependency between crates needs an entry in those tables, and a reason in the commit that adds it.
+//! The tables in [`rules`] list the allowed dependencies. This module compares those tables with the dependency graph
+//! from `cargo metadata` ([`graph`]). A new dependency between crates needs an entry in the tables, and a reason in the
+//! commit that adds it.
 
 mod graph;
 mod rules;
@@ -36,7 +37,8 @@ fn violations(graph: &Graph) -> Vec<String> {
                 found.push(format!("{member} is pure and must not reach {library}: {}", path.join(" -> ")));
             }
         }
-        // Pure crates must not need RocksDB even as a dev-dependency, because their tests run before RocksDB is built.
+        // The crates in `PURE` must not need RocksDB even as a dev-dependency, because their tests run before RocksDB
+        // is built.
         if let Some(path) = graph.path(member, STORE, &[Kind::Normal, Kind::Development]) {
             found.push(format!("the tests of {member} must not reach {STORE}: {}", path.join(" -> ")));
         }
@@ -68,7 +70,7 @@ fn forbidden_crate_dependencies(graph: &Graph, member: &str) -> Vec<String> {
         .collect()
 }
 
-/// Reports direct dependencies of `member` on libraries that [`OWNED`] reserves for other crates.
+/// Reports each direct dependency of `member` on a library that, according to [`OWNED`], only other crates may use.
 fn forbidden_library_dependencies(graph: &Graph, member: &str) -> Vec<String> {
     let owners = |library: &str| OWNED.iter().find(|(owned, _)| *owned == library).map(|(_, owners)| *owners);
     graph

@@ -1,7 +1,7 @@
-//! Passes received calls to the handler, with limits on queued frames and bytes.
+//! Passes received calls to the handler, and limits the number and total size of queued calls.
 //!
-//! Control calls run concurrently. A group's appends and snapshot parts run sequentially in arrival order, so a slow
-//! group fills only its own queue.
+//! Votes, heartbeats and other control calls run concurrently. The appends and snapshot parts of a Raft group run one
+//! at a time, in arrival order. Each group has its own queue, so a slow group does not delay the other groups.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -29,10 +29,10 @@ pub(super) struct Dispatcher {
     context: Arc<LinkContext>,
 }
 
-/// Queued calls by group. A group has an entry exactly while a task is running for it.
+/// Queued calls of each Raft group. A group is in the map if and only if a task is working through that group's calls.
 type Groups = Arc<Mutex<HashMap<GroupId, VecDeque<Incoming>>>>;
 
-/// A received call, holding its permits for the stream's frame and byte limits.
+/// A received call. Its semaphore permits count it against the stream's limits on calls and bytes until it is dropped.
 struct Incoming {
     request_id: u64,
     call: PeerCall,
@@ -60,7 +60,8 @@ impl Dispatcher {
         }
     }
 
-    /// Starts or queues a call. Waits only while the peer does not read its answers.
+    /// Starts, queues or refuses a call. Blocks only if a refusal cannot be sent because the peer is not reading
+    /// responses.
     pub async fn accept(&self, frame: PeerFrame) {
         let request_id = frame.request_id;
         let refused = match self.admit(frame) {

@@ -1,4 +1,5 @@
-//! Checks *acknowledged messages are in the log*: each must be at the revision that its acknowledgement returned.
+//! Checks the invariant *acknowledged messages are in the log*. If the server acknowledged a post with some revision,
+//! the room's final message log must hold that message at that revision.
 
 use std::collections::BTreeMap;
 

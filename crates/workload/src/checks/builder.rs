@@ -71,7 +71,7 @@ impl HistoryBuilder {
         self.during(invoked, invoked + 1_000, None, call, outcome)
     }
 
-    /// Like `then`, but within a session.
+    /// Appends an operation made in `session`. The operation starts after all earlier operations have ended.
     pub fn then_in_session(self, session: u32, call: Call, outcome: Outcome) -> HistoryBuilder {
         let invoked = self.clock + 1_000;
         self.during(invoked, invoked + 1_000, Some(session), call, outcome)
@@ -161,7 +161,7 @@ impl HistoryBuilder {
         self.delivery_on_stream_opened_at(asked, consumer, of, delivery, sent, revision)
     }
 
-    /// Like `handed`, but for a stream that was opened at time `asked`.
+    /// Appends one delivery to `consumer`, through a stream that the consumer opened at time `asked`.
     pub fn delivery_on_stream_opened_at(
         mut self,
         asked: u64,

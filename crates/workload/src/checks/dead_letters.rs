@@ -1,9 +1,10 @@
-//! Checks that dead letters have a correct delivery history.
+//! Checks that each dead letter (an item that was moved to a dead-letter queue) has a correct delivery history.
 //!
-//! - Each dead letter was sent to its queue and has the right item number.
-//! - It was rejected, or delivered at least `max_attempts` times.
-//! - It was delivered at most `max_attempts` × `DELIVERIES_PER_ATTEMPT` times.
-//! - It was never acknowledged, was dead-lettered only once, and was not delivered from that queue afterwards.
+//! - The item was sent to the queue that the dead letter names, and has the right item number.
+//! - The item was rejected by a consumer, or delivered at least `max_attempts` times.
+//! - The item was delivered at most `max_attempts` × `DELIVERIES_PER_ATTEMPT` times.
+//! - No consumer acked the item.
+//! - The item was dead-lettered only once, and its original queue did not deliver it afterwards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +12,9 @@ use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, DeadLetter, DeadLetterReason, Failure, History, Value, numbered};
 
-/// Maximum number of deliveries for each one that counts towards `max_attempts`. When a consumer crashes while it holds
-/// several items, the queue cannot tell which item caused the crash, and counts only every ninth such delivery.
+/// Maximum number of deliveries that can count as a single attempt towards `max_attempts`. When a consumer crashes
+/// while it holds several items, the queue cannot tell which item caused the crash. The queue therefore counts only
+/// every ninth delivery that ends in such a crash.
 const DELIVERIES_PER_ATTEMPT: u32 = 9;
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
@@ -44,7 +46,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Returns the item number of each value for which a send or delivery revealed it.
+/// Maps each test value to the item number that the queue assigned to it. The numbers come from send replies and from
+/// deliveries.
 fn numbers(history: &History, room: usize, all: &[ObservedDelivery<'_>]) -> BTreeMap<Value, u64> {
     let mut numbers = BTreeMap::new();
     for operation in history.of_room(room) {

@@ -1,6 +1,8 @@
-//! Checks *an item is not delivered before its time*: the delay of its send, or of a nack, must have passed.
+//! Checks the invariant *an item is not delivered before its time*. A send or a nack can specify a delay, and the queue
+//! must not deliver the item until the delay has passed.
 //!
-//! Delays have the same tolerance as leases, because the same clock measures both.
+//! The check allows the same timing error as for leases (`ALLOWANCE_US`), because the cluster measures delays and
+//! leases with the same clock.
 
 use std::collections::BTreeMap;
 
@@ -45,15 +47,16 @@ struct Wait<'a> {
     nack: &'a Operation,
 }
 
-/// Returns the earliest time at which each value may be delivered. A value that was sent several times under one
-/// message id gets the time of its first send, because any of the sends may have created the item.
+/// Returns the earliest time at which each test value may be delivered. If a value was sent several times under one
+/// message id, any of the sends may have created the item. The delay is therefore counted from the first send.
 fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)> {
     let mut ready: BTreeMap<Value, (u64, &Operation)> = BTreeMap::new();
     for operation in history.of_room(room) {
         let Call::Send { values, options, .. } = &operation.call else { continue };
         for (value, options) in values.iter().zip(options) {
             let at = operation.invoked.saturating_add(options.delay_ms * 1_000);
-            // Keep the time of the value's first send. Later sends have the same delay, so their times are later.
+            // If the value was sent before, keep the earlier time. A resend has the same delay, so it can only give a
+            // later time.
             ready.entry(*value).or_insert((at, operation));
         }
     }
@@ -83,8 +86,8 @@ mod tests {
         assert_eq!(check(&streamed.end(), 0).len(), 1);
         let unheard = || HistoryBuilder::begin().then(single_item_send_call(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
-        // The item is sent again 3 s after a send with unknown outcome. The first send may have created the item, so
-        // its delay may count from then.
+        // The first send has an unknown outcome, and the item is resent 3 s later. The first send may have created the
+        // item, so a delivery is valid once the delay has passed since the first send.
         assert!(received(unheard().wait_ms(3_000).send_with_options(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
     }
 

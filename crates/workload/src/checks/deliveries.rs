@@ -10,10 +10,10 @@ pub struct ObservedDelivery<'a> {
     pub queue: u16,
     pub received: &'a Received,
     pub lease_us: u64,
-    /// Time at which the receive call or the stream was invoked.
+    /// Time at which the consumer started the receive call, or opened the stream, that returned this delivery.
     pub asked: u64,
-    /// Earliest possible start of the lease. For a delivery through a stream, this can be later than the opening of the
-    /// stream (`asked`).
+    /// Earliest time at which the lease can have started. A stream stays open for many deliveries, so this time can be
+    /// later than `asked`.
     pub since: u64,
     /// Time at which the consumer received the delivery.
     pub at: u64,
@@ -83,8 +83,8 @@ pub fn all(history: &History, room: usize) -> Vec<ObservedDelivery<'_>> {
             asked: handed.asked,
             since: match handed.revision {
                 Some(revision) => times.since(revision).max(handed.asked),
-                // This stream repeats a delivery from an earlier stream and does not say when its lease began. We only
-                // know that it began after the item was sent.
+                // The server repeated a delivery from the consumer's earlier stream, without the revision that created
+                // the lease. The only known bound is that the lease began after the item was sent.
                 None => times.since(handed.received.sent_revision + 1),
             },
             at: handed.at,
@@ -114,8 +114,9 @@ impl Times {
         Times(times)
     }
 
-    /// Returns the earliest time at which `revision` can have been created. Revisions are created in order, so this is
-    /// the latest start time of any operation that created a lower revision.
+    /// Returns the earliest time at which `revision` can have been created. A room creates its revisions in order, so
+    /// `revision` is newer than the start of every operation that created a lower revision. The result is the latest of
+    /// those start times.
     fn since(&self, revision: u64) -> u64 {
         let lower = self.0.partition_point(|(made, _)| *made < revision);
         lower.checked_sub(1).map_or(0, |index| self.0[index].1)
@@ -127,7 +128,7 @@ impl Times {
 pub struct Settlement<'a> {
     pub queue: u16,
     pub delivery: Delivery,
-    /// `None` if the outcome of the call is unknown.
+    /// The server's result for this delivery; `None` if the outcome of the call is unknown.
     pub result: Option<AckResult>,
     pub kind: Kind,
     pub operation: &'a Operation,

@@ -1,15 +1,15 @@
-//! Checks *acknowledged history is not denied*: no client gets a not-found error for data that was acknowledged
-//! earlier.
+//! Checks the invariant *acknowledged history is not denied*. Once the server has acknowledged a write, no client may
+//! get a not-found error for the written data.
 
 use super::order::told;
 use crate::history::{Call, History, Operation, Outcome};
 
-/// Errors that the workload must never get, because it does nothing that could cause them:
+/// Errors that a correct cluster never returns to the workload:
 ///
-/// - It never deletes these rooms.
-/// - It acks, nacks or extends only deliveries that it received.
-/// - It builds document updates only on committed updates.
-/// - It sends no frame that is rejected before it reaches the log.
+/// - The workload never deletes the rooms that this check covers.
+/// - Consumers ack, nack or extend only deliveries that they received.
+/// - Editors build document updates only on committed updates.
+/// - The workload sends no frame that the cluster would reject before writing it to the Raft log.
 const NEVER: [&str; 6] =
     ["ROOM_NOT_FOUND", "DELIVERY_UNKNOWN", "NEED_SYNC", "UPDATE_INVALID", "CURSOR_AHEAD", "NOT_APPLIED"];
 

@@ -1,5 +1,5 @@
-//! Checks *documents converge*: at the end, all readers have the same text and clocks, including every token whose push
-//! was acknowledged.
+//! Checks the invariant *documents converge*. At the end of the run, all readers of a document must have the same text
+//! and state vector. The text must include every insertion that the server acknowledged.
 
 use std::collections::BTreeMap;
 
@@ -44,7 +44,7 @@ fn differences(copies: &[&DocumentCopy]) -> Vec<String> {
     found
 }
 
-/// Returns a violation for each acknowledged token that is missing from `copy`.
+/// Returns a violation for each insertion that the server acknowledged but that is missing from `copy`.
 fn lacks(history: &History, room: usize, document: u16, copy: &DocumentCopy) -> Vec<String> {
     let values = Values::parse_from_text(&copy.text);
     let pushes = history.of_room(room).filter_map(|operation| match operation.call {

@@ -42,11 +42,11 @@ impl Demand {
     /// Operations that every workload performs.
     pub const KINDS: [&str; 7] = ["post", "send", "receive", "ack", "push", "get room", "describe document"];
 
-    /// Less frequent operations. Each must be acknowledged a twentieth as often as `Demand::operations` requires for
-    /// the common ones.
+    /// Less frequent operations. To pass, a run needs at least `Demand::operations / 20` acknowledged operations of
+    /// each of these kinds.
     pub const RARE: [&str; 4] = ["post again", "nack", "reject", "extend"];
 
-    /// Queue events that a run must observe. Each has the same minimum count as the operations in `Demand::RARE`.
+    /// Queue events that a run must observe. To pass, a run needs at least `Demand::operations / 20` of each event.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
     pub fn new(operations: u64) -> Demand {
@@ -68,7 +68,8 @@ impl Demand {
         self
     }
 
-    /// Describes the operations that are below their minimum. Can be called while the run is in progress.
+    /// Returns a message for each kind of operation that was acknowledged less often than required. Can be called while
+    /// the run is in progress.
     pub fn missing_operations(&self, tally: &Tally) -> Vec<String> {
         let usual = Demand::KINDS.map(|kind| (kind, self.operations));
         let rare = Demand::RARE.map(|kind| (kind, self.operations.div_ceil(20)));

@@ -1,5 +1,5 @@
-//! Checks that each client following a room's log receives exactly the log's messages up to its cursor, in order and
-//! once, across all its resumptions.
+//! Checks the clients that subscribe to a room's message log. Each client must receive exactly the log's messages up to
+//! the client's last revision, in order and once each, even if it reconnects.
 
 use crate::history::{History, LoggedMessage};
 

@@ -1,7 +1,9 @@
-//! Checks *a group's items are delivered one after the other*: in send order, and each only after the previous one was
-//! acknowledged or dead-lettered.
+//! Checks the invariant *a group's items are delivered one after the other*. Queue items with the same group name must
+//! be delivered in send order. An item may be delivered only after the group's previous item was acked or
+//! dead-lettered.
 //!
-//! Revisions determine the order. Items whose send has an unknown outcome and that were never delivered are ignored.
+//! The check orders events by their room revisions. It ignores an item if its send has an unknown outcome and no
+//! consumer received it.
 
 use std::collections::BTreeMap;
 
@@ -97,8 +99,8 @@ impl Item<'_> {
     fn is_settled_before(&self, revision: u64, at: u64) -> bool {
         let died = self.died.is_some_and(|died| died < revision);
         died || self.acks.iter().any(|ack| match ack.operation.revision() {
-            // A repeated ack returns the current revision, not that of the original ack. For such an ack, compare times
-            // instead of revisions.
+            // The reply to a repeated ack carries the room's current revision, which does not show when the original
+            // ack took effect. For a repeated ack, compare times instead of revisions.
             Some(acked) => acked < revision || !ack.counted() && ack.operation.invoked < at,
             None => ack.operation.invoked < at,
         })

@@ -1,12 +1,13 @@
-//! Checks *leases of an item do not overlap*, despite clock faults and leader changes.
+//! Checks the invariant *leases of an item do not overlap*, despite clock faults and leader changes.
 //!
-//! - Each redelivery has a higher attempt number and a higher revision.
-//! - No two consumers hold the same attempt.
-//! - An ack takes effect only for the newest attempt.
+//! - Each redelivery has a higher attempt number and a higher revision than the previous delivery.
+//! - No two consumers hold the same delivery attempt.
+//! - An ack takes effect only for the item's newest delivery attempt.
 //! - A lease does not expire early.
 //!
-//! A nack ends a lease, and an extension moves its expiry. If the outcome of such a call is unknown, the lease may have
-//! ended at either time. A lease may also end when the consumer closes its stream and opens another.
+//! A nack ends a lease, and an extension moves the lease's expiry. If a nack or extension has an unknown outcome, the
+//! check accepts both the old and the new end of the lease. A lease may also end when the consumer closes its stream
+//! and opens another.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,8 @@ use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, History};
 
-/// Time by which a lease may expire too early or too late because of leader changes and clock faults
-/// (`docs/design/replication.md`).
+/// Timing error that the checks tolerate: leader changes and clock faults may make a lease expire this much too early
+/// or too late (`docs/design/replication.md`).
 pub const ALLOWANCE_US: u64 = 2_000_000;
 
 /// The leases of one item, and the calls that settled or extended them.
@@ -59,7 +60,8 @@ fn items(history: &History, room: usize) -> BTreeMap<(u16, u64), Item<'_>> {
 }
 
 /// Returns the shortest time from a lease's expiry to the next delivery of its item, in microseconds. A negative value
-/// means that a lease expired early, which is allowed within the tolerance. Returns `None` if no item was redelivered.
+/// means that a lease expired early; up to `ALLOWANCE_US` early is not a violation. Returns `None` if no item was
+/// redelivered.
 pub fn soonest(history: &History, room: usize) -> Option<i64> {
     let items = items(history, room);
     let pairs = items.values().flat_map(|item| item.leases.windows(2).map(move |pair| (item, &pair[0], &pair[1])));
@@ -95,8 +97,8 @@ impl<'a> Item<'a> {
             Kind::Extend { lease_us } => Some(settlement.operation.invoked.saturating_add(lease_us)),
             _ => None,
         };
-        // The last successful extension in the history sets the expiry. A consumer makes its calls one at a time, so
-        // the cluster also applied that one last.
+        // The last successful extension sets the expiry. A consumer waits for each reply before its next call, so the
+        // cluster applied the extensions in the order of the history.
         let counted = mine().filter(|settlement| settlement.counted()).filter_map(extended).next_back();
         let mut end = counted.unwrap_or(lease.since.saturating_add(lease.got.lease_us));
         end = end.min(lease.got.next_asked.unwrap_or(u64::MAX));
@@ -134,14 +136,14 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Finds calls that took effect although the item had already been redelivered.
+    /// Finds acks, nacks and extensions that took effect although the queue had already redelivered the item.
     fn stale_settlements(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.counted()) {
             let Some(revision) = settlement.operation.revision() else { continue };
             let attempt = settlement.delivery.attempt;
-            // A lease extension creates no revision and returns the room's current one. A redelivery at that same
-            // revision therefore came before the extension.
+            // A lease extension creates no revision; its reply carries the room's current revision. If a redelivery
+            // created exactly that revision, the redelivery happened before the extension.
             let is_extension = matches!(settlement.kind, Kind::Extend { .. });
             let newer = self.leases.iter().find(|newer| {
                 let is_before = |made: u64| made < revision || is_extension && made == revision;
@@ -159,7 +161,8 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Finds calls that were answered as stale although their lease had not expired.
+    /// Finds acks, nacks and extensions that the server refused as `Stale` although the delivery's lease had not
+    /// expired.
     fn find_premature_stale_replies(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.result == Some(AckResult::Stale)) {
@@ -225,8 +228,8 @@ mod tests {
     #[test]
     fn shortest_gap_from_lease_expiry_to_redelivery_is_reported() {
         assert_eq!(soonest(&held().end(), 0), None);
-        // The second receive starts 6 s after the first one was answered, so about 1 s after the 5 s lease expired. The
-        // extra 3 ms come from the builder's 1 ms steps between invocations and replies.
+        // The lease lasts 5 s and the test waits 6 s, so the redelivery comes about 1 s after the expiry.
+        // `HistoryBuilder` advances its clock by 1 ms for each request and each reply, which adds 3 ms.
         assert_eq!(soonest(&again(held().wait_ms(6_000), 2, 4).end(), 0), Some(1_003_000));
         assert_eq!(soonest(&again(held().wait_ms(4_000), 2, 4).end(), 0), Some(-997_000));
     }
@@ -237,7 +240,7 @@ mod tests {
         assert_eq!(check(&again(nacked(), 2, 4).end(), 0), Vec::<String>::new());
         let unheard = held().then(nack(delivery(1, 1), None), unknown());
         assert_eq!(check(&again(unheard, 2, 4).end(), 0), Vec::<String>::new());
-        // A nack that certainly had no effect does not end the lease.
+        // A stale or refused nack does not end the lease, so an immediate redelivery is a violation.
         let stale = held().wait_ms(100).nack(delivery(1, 1), None, AckResult::Stale, 3);
         assert_eq!(check(&again(stale, 2, 4).end(), 0).len(), 2);
         let refused = held().then(nack(delivery(1, 1), None), refused("OVERLOADED"));
@@ -272,8 +275,9 @@ mod tests {
         let other = with_stream_delivery(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
         assert_eq!(check(&again(with_stream_delivery(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
-        // The stream was opened at the start, but its lease (revision 6) began after a send made 10 s later (revision
-        // 5). The lease is therefore still running, and an immediate redelivery is a violation.
+        // The consumer opens its stream at the start. A send 10 s later gets revision 5, and the lease gets revision 6,
+        // so the lease cannot have begun before that send. The lease is therefore still running, and an immediate
+        // redelivery is a violation.
         let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
         let soon = again(late.delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);

@@ -1,7 +1,7 @@
-//! Checks that documents, modelled as sets of tokens, are linearizable: some order of all pushes and strong reads must
-//! explain every read.
+//! Checks that documents are linearizable. A document is modelled as the set of text tokens, such as `[w3-17]`, that
+//! editors have inserted. Some sequential order of all insertions and reads must explain the result of every read.
 //!
-//! Unlike most checks, this one does not rely on revisions.
+//! Unlike most checks, this check does not rely on the revisions that the server reports.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! Checks *one effect for each write*. A write that is resent, by a resumed session or with a request id, takes effect
-//! once, and the retry gets the original reply.
+//! Checks the invariant *one effect for each write*. A client may retry a write, by resuming its session or by reusing
+//! a request id. The write must take effect only once, and the retry must get the original reply.
 //!
-//! Two sends with the same message id create at most one item. A send invoked after the other was acknowledged must be
-//! reported as a duplicate.
+//! Two sends with the same message id must create at most one queue item. If the second send starts after the first was
+//! acknowledged, the server must report the second as a duplicate.
 
 use std::collections::BTreeMap;
 
@@ -62,7 +62,7 @@ fn items(history: &History, room: usize) -> Vec<String> {
 }
 
 /// Finds sends that were not deduplicated although an earlier send with the same message id was acknowledged. The
-/// workload repeats an id soon after its first use, so the queue must still remember it.
+/// workload repeats a message id only shortly after its first use, well within the queue's deduplication window.
 fn find_missed_deduplications(history: &History, room: usize) -> Vec<String> {
     let mut first: BTreeMap<Value, &Operation> = BTreeMap::new();
     let mut found = Vec::new();
@@ -140,8 +140,8 @@ mod tests {
         let once = || HistoryBuilder::begin().send_with_options(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
         assert_eq!(check(&once().send_with_options(named, 2, 1, 2, 2).end(), 0).len(), 1);
-        // Of two sends with one message id, the second may create the item if they overlap, or if the first has an
-        // unknown outcome.
+        // Two sends share a message id. The second send may create the item if the first has an unknown outcome, as
+        // here, or if the two sends are concurrent.
         let doubtful = || {
             HistoryBuilder::begin()
                 .then(single_item_send_call(named, value(2, 1)), unknown())

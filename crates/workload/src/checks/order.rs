@@ -1,8 +1,11 @@
 //! Checks the order of operations in a linear scan, using the room revision that each reply carries.
 //!
 //! *Revisions agree with real time*: if operation B starts after A was answered, B's revision is higher than A's. If B
-//! changed nothing, its revision may also equal A's. This catches lost acknowledged writes, writes applied twice in
-//! diverging histories, and reads served by a deposed leader.
+//! changed nothing, its revision may also equal A's. This rule catches:
+//!
+//! - acknowledged writes that were lost
+//! - writes applied twice in diverging histories
+//! - reads served by a deposed leader
 //!
 //! *One revision for each change*: no two changes share a revision.
 
@@ -53,8 +56,8 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
         note(operation.revision().unwrap_or_default(), told(operation));
     }
     posted.sort_unstable();
-    // A post whose reply was lost has no revision in the history, so take its revision from the room's final message
-    // log.
+    // A post whose reply was lost has no recorded revision. Take the revision of such a post from the room's final
+    // message log.
     for heard in &history.endings[room].log {
         if heard.value.is_none_or(|value| posted.binary_search(&value).is_err()) {
             note(heard.revision, format!("the message {}", super::named(heard.value)));

@@ -1,12 +1,14 @@
-//! Checks for phantom data. Everything in a log, delivery or document must come from a write of that kind to that room,
-//! and the write must not have been rejected. Bodies are compared byte for byte.
+//! Checks that clients never read data that no client wrote. Every logged message must come from a post to the same
+//! room, every delivered item from a send, and all document text from a pushed update. The server must not have
+//! rejected that write. Bodies are compared byte for byte.
 
 use std::collections::BTreeMap;
 
 use super::deliveries;
 use crate::history::{Answer, Call, History, Outcome, Value, Values, tokens};
 
-/// Values that clients wrote, by kind. The flag is true if the write was rejected.
+/// The test values that clients wrote as messages, queue items and document text. Each value maps to true if the server
+/// rejected all writes of it.
 struct Asked {
     messages: BTreeMap<Value, bool>,
     items: BTreeMap<Value, bool>,

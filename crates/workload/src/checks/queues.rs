@@ -1,9 +1,10 @@
-//! Checks *acknowledged items are delivered, and never after their acknowledgement*. Once its send is acknowledged, an
-//! item must be delivered with its original body and revision. After a consumer has acked it, or it was dead-lettered,
-//! it must not be delivered again.
+//! Checks the invariant *acknowledged items are delivered, and never after their acknowledgement*. Once the server has
+//! acknowledged a send, it must deliver each item with its original body and revision. After an item was acked by a
+//! consumer or dead-lettered, the server must not deliver it again.
 //!
-//! Every queue is drained at the end, so an item that was neither acked nor dead-lettered has been lost. If a send is
-//! reported as a duplicate of an earlier message id, the original item must exist too.
+//! The workload drains every queue at the end of the run. An item that is still neither acked nor dead-lettered after
+//! the drain has been lost. If the server reports a sent item as a duplicate by message id, the original item must
+//! exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use crate::history::{AckResult, Answer, Call, History, Operation, Value, numbere
 /// The recorded send, deliveries and acks of one item.
 #[derive(Default)]
 struct Item<'a> {
-    /// Value and revision, if the send was acknowledged.
+    /// The item's test value and the revision of its send, if the server acknowledged the send.
     sent: Option<(Value, u64)>,
     deliveries: Vec<ObservedDelivery<'a>>,
     /// Successful acks of the item's deliveries.
@@ -84,7 +85,8 @@ fn record_sent_items<'a>(
     found
 }
 
-/// Finds lost items: a send was told that its value is a duplicate, but the queue never contained that value.
+/// Finds lost items: the server dropped a sent item as a duplicate, but the history shows no original item with that
+/// value.
 fn find_duplicates_without_original(
     history: &History,
     room: usize,
@@ -137,7 +139,8 @@ impl<'a> Item<'a> {
         found
     }
 
-    /// Finds deliveries whose value or send revision differs from that of the send.
+    /// Finds deliveries that differ from the acknowledged send, in the item's body or in the revision at which it was
+    /// sent.
     fn wrong_deliveries(&self) -> Vec<String> {
         let Some((sent, revision)) = self.sent else { return Vec::new() };
         let mut found = Vec::new();
@@ -217,7 +220,8 @@ mod tests {
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
-        // On a stream that was opened before the ack, the same delivery is valid: it may already have been in flight.
+        // If the stream was opened before the ack, repeating the acked delivery is valid: the server may have sent the
+        // repetition before the ack arrived.
         let on_its_way =
             acked(handed(Some(2))).delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());

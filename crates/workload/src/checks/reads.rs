@@ -1,9 +1,9 @@
-//! Checks *strong reads are complete*. A document read must contain every acknowledged update up to the read's
-//! revision, and no update with a higher revision. A queue's reported size must lie between the smallest and the
-//! largest size that the history allows.
+//! Checks the invariant *strong reads are complete*. A document read must contain every acknowledged update up to the
+//! read's revision, and no update with a higher revision. A queue's reported size must lie between a lower and an upper
+//! bound computed from the history.
 //!
-//! The history does not give an exact size: sends and acks with unknown outcomes may have taken effect, and items may
-//! have been dead-lettered at any time.
+//! The exact size cannot be computed. Sends and acks with unknown outcomes may or may not have taken effect, and items
+//! may have been dead-lettered at any time.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,6 @@
-//! Checks that rooms, modelled as compare-and-set registers, are linearizable: some order of a room's creates, updates,
-//! deletes and reads must explain every reply. Like the document linearizability check, it does not rely on revisions.
+//! Checks that room operations are linearizable, by modelling each room as a compare-and-set register. Some sequential
+//! order of a room's creates, updates, deletes and reads must explain every reply. The check does not rely on the
+//! revisions that the server reports.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +33,8 @@ impl Model for Room {
     }
 }
 
-/// Checks the extra rooms that the run creates and deletes. The caller invokes each check once per permanent room. This
-/// check does not depend on that room, so it runs only when `room` is 0.
+/// Checks the temporary rooms that the run creates and deletes. The caller invokes every check once for each of the
+/// workload's permanent rooms. To check the temporary rooms only once, this function does nothing unless `room` is 0.
 pub fn check(history: &History, room: usize) -> Vec<String> {
     if room != 0 {
         return Vec::new();

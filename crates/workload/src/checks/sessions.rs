@@ -1,8 +1,8 @@
-//! Checks *a session's writes keep their order*: they are applied in the order they were sent, even if several are in
-//! flight during a failover.
+//! Checks the invariant *a session's writes keep their order*. The cluster must apply a session's writes in the order
+//! they were sent, even if several are in flight during a failover.
 //!
-//! Read-your-writes and monotonic reads need no check here: [`order`](super::order) already checks that revisions never
-//! go back in time, for any client.
+//! Read-your-writes and monotonic reads need no check here. Both follow from the check in [`order`](super::order) that
+//! no operation gets a lower revision than an operation that finished before it started.
 
 use std::collections::BTreeMap;
 

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Delivery, Value};
 
-/// Settings of a queue that the workload creates in each room. Elsewhere a queue is identified by its index.
+/// Settings of a queue that the workload creates in each room. The rest of the history refers to a queue by its index
+/// in `History::queues`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRules {
     /// Queue name, without the room prefix.
@@ -13,14 +14,14 @@ pub struct QueueRules {
     pub max_attempts: u32,
 }
 
-/// Options of an item, and the length of its body if that is large.
+/// The options that a queue item was sent with. Also records the body length of a large item.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ItemOptions {
     pub priority: u8,
     pub delay_ms: u64,
     pub group: Option<u16>,
-    /// True if the item's value is also used as its message id.
+    /// True if the item was sent with a message id for deduplication. The id is the item's test value, such as `w3-17`.
     pub named: bool,
     /// True if the item is a resend: its message id was sent shortly before, whether or not that send succeeded.
     pub again: bool,
@@ -45,8 +46,8 @@ pub struct Consumption {
     pub room: usize,
     pub queue: u16,
     pub lease_ms: u64,
-    /// Times at which the consumer opened its streams. Opening a stream can end the leases that it got through earlier
-    /// streams.
+    /// Times at which the consumer opened its streams. When a consumer opens a new stream, the server may end the
+    /// leases of the deliveries from its earlier streams.
     #[serde(default)]
     pub streams: Vec<u64>,
     /// The deliveries, in the order they arrived.
@@ -66,7 +67,7 @@ pub struct StreamDelivery {
 /// A dead letter found at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
-    /// Index of the queue whose dead letters contained this item.
+    /// Index of the queue in whose dead-letter queue the item was found.
     pub of: u16,
     /// Queue and item number that the dead letter names as its origin.
     pub queue: String,
@@ -76,7 +77,7 @@ pub struct DeadLetter {
     pub reason: DeadLetterReason,
     /// Number of times that the item was delivered.
     pub attempts: u32,
-    /// The item's retained failed deliveries, oldest first.
+    /// Attempt number and cause of the item's most recent failed deliveries, oldest first.
     pub failures: Vec<(u32, Failure)>,
     /// Revision at which the item was dead-lettered.
     pub revision: u64,
@@ -99,7 +100,8 @@ pub enum Failure {
     Unspecified,
 }
 
-/// Pairs the values of a send with their item numbers, skipping duplicates, which get no number.
+/// Pairs each value of a send with the item number that the queue assigned to it. Skips the values that the queue
+/// dropped as duplicates, because those get no number.
 pub fn numbered<'a>(
     values: &'a [Value],
     first_item: u64,

@@ -1,8 +1,8 @@
-//! Records the less frequent operations: creating and deleting rooms, renaming and deleting documents, presence, and
-//! ephemeral messages.
+//! History types for the less frequent operations: creating and deleting rooms, renaming and deleting documents,
+//! presence, and ephemeral messages.
 //!
-//! These operations run in rooms of their own, because the main workload's rooms must never be deleted. The room
-//! operations have their own linearizability check.
+//! These operations include room deletions, so they use separate rooms: the main workload's rooms must never be
+//! deleted. A separate check verifies that creating, reading, updating and deleting rooms is linearizable.
 
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,8 @@ pub struct RareOperation {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RareCall {
-    /// Creates a room with a label in its metadata. Each label is written only once.
+    /// Creates a room and stores `label` in its metadata. Every write uses a new label, so a read shows which write it
+    /// saw.
     CreateRoom {
         room: u16,
         label: u32,
@@ -27,8 +28,8 @@ pub enum RareCall {
     GetRoom {
         room: u16,
     },
-    /// Sets the label in the room's metadata. If the update is conditional on an etag, `expected` is the label that the
-    /// room had when that etag was read.
+    /// Stores `label` in the room's metadata. `expected` is set if the update has an etag precondition. It holds the
+    /// label that the client read together with the etag.
     UpdateRoom {
         room: u16,
         label: u32,
@@ -54,7 +55,7 @@ pub enum RareCall {
 #[serde(rename_all = "snake_case")]
 pub enum RareOutcome {
     Done,
-    /// The room exists and has this label.
+    /// The room exists, and its metadata holds this number, which identifies the last create or update.
     Label(u32),
     /// The room does not exist.
     Absent,

@@ -1,7 +1,8 @@
-//! Self-identifying test values. Each is written once by one writer, so a reader can tell which write it came from.
+//! Test values that identify the write they came from. Each value is written once, by one writer.
 //!
-//! A body holds its value, its length, and padding derived from both, so any wrong or missing byte is detected. In a
-//! document, a value is a token such as `[w3-17]`. Tokens are inserted whole and never edited inside.
+//! The body of a message or queue item holds the value, the body length, and padding derived from both. A reader can
+//! recompute the body, and so detects any wrong or missing byte. In a document, a value appears as a text token such as
+//! `[w3-17]`. Editors insert whole tokens and never edit inside a token.
 
 use std::fmt;
 use std::num::ParseIntError;
@@ -13,7 +14,8 @@ use serde::{Deserialize, Serialize};
 /// Lengths of small bodies, as (minimum, number of different lengths): 48 to 511 bytes.
 const SMALL_BYTES: (usize, u64) = (48, 464);
 
-/// A unique value, identified by writer and serial number. Each writer writes to a single resource of one room.
+/// A unique test value, identified by writer and serial number. A writer sends all its values to one message log, queue
+/// or document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Value {
@@ -65,7 +67,8 @@ impl Value {
     }
 }
 
-/// Parses a text into its tokens, in order. Text that is not a token is returned as `Err`.
+/// Splits a document's text into tokens such as `[w3-17]`, and returns their values in order. Any other text is
+/// returned as `Err`.
 pub fn tokens(text: &str) -> Vec<Result<Value, String>> {
     let mut found = Vec::new();
     let mut rest = text;
@@ -196,8 +199,8 @@ mod tests {
             assert_eq!(Value::parse_from_body(&body[..length]), None, "{length}");
         }
         assert_eq!(Value::parse_from_body(&[&body[..], &[0]].concat()), None);
-        // A body whose first 100 bytes come from a body of another length must not parse, because the two have
-        // different padding.
+        // Splice the first 100 bytes of one body onto the rest of a body with another length. The padding depends on
+        // the length, so the spliced body must not parse.
         let other = value(3, 17).body_with_length(16 << 10);
         assert_eq!(Value::parse_from_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
     }

@@ -35,13 +35,14 @@ pub struct Actor {
     pub pace: Interval,
 }
 
-/// A session and its number in the history.
+/// An open session, with the number that identifies it in the history.
 pub struct Attached {
     pub session: Session,
     pub number: u32,
 }
 
-/// Returns the timer for an actor's turns. Turns missed while waiting for a reply are skipped.
+/// Returns the timer that paces an actor's requests. If the actor misses ticks while it waits for a reply, the timer
+/// does not make up for them.
 pub fn pace(every: Duration) -> Interval {
     let mut pace = tokio::time::interval_at(Instant::now() + every, every);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -62,12 +63,12 @@ impl Actor {
     pub fn stopped(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut stopped = self.stopped.clone();
         async move {
-            // A dropped workload also counts as stopped.
+            // `wait_for` returns an error if the `Workload` was dropped, which also ends the run.
             let _ = stopped.wait_for(|stopped| *stopped).await;
         }
     }
 
-    /// Opens a session, retrying on each turn. Returns `None` when the run is over.
+    /// Opens a session, retrying on each tick of the actor's timer. Returns `None` when the run is over.
     pub async fn attach(&mut self) -> Option<Attached> {
         while self.turn().await {
             let options = SessionOptions { reconnect_for: RECONNECT_FOR, ..Default::default() };
@@ -78,8 +79,8 @@ impl Actor {
         None
     }
 
-    /// Makes a request, through a session or as a unary call, and records its outcome. `send` runs after the invocation
-    /// is recorded.
+    /// Makes a request, through a session or as a unary call, and records its outcome in the history. Records the start
+    /// of the request before it calls `send`.
     pub async fn ask<T, R>(
         &self,
         session: Option<u32>,
@@ -112,7 +113,7 @@ impl Actor {
 impl Attached {
     /// Closes the session gracefully, within a time limit.
     pub async fn close(self) {
-        // If the close does not reach the cluster, the session ends when its lease expires.
+        // Ignore a failure: if the close request does not reach the cluster, the session ends when its lease expires.
         let _ = tokio::time::timeout(CLOSE_WITHIN, self.session.close()).await;
     }
 }

@@ -11,7 +11,7 @@ use crate::history::{Call, ItemOptions, Value};
 
 /// Lengths of large bodies, up to the cluster's maximum item size.
 const LARGE_BYTES: [usize; 4] = [1 << 10, 16 << 10, 64 << 10, MAX_ITEM_BYTES];
-/// Number of maximum-size items that fit in one send, given that a session frame is limited to 1 MiB.
+/// Number of maximum-size items that fit in one send while keeping the request below 1 MiB.
 pub const LARGEST: usize = 3;
 const MAX_LARGE_BYTES: usize = LARGEST * MAX_ITEM_BYTES;
 

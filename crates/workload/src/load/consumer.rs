@@ -1,5 +1,6 @@
-//! Consumers that use receive calls. They ack most deliveries at once, some too late, and some never, so that leases
-//! expire. For the queue with item options, `DeliveryActions` chooses the action for each delivery.
+//! Queue consumers that poll with receive calls. A consumer acks most deliveries at once. To make leases expire, it
+//! acks some deliveries too late and others never. On the queue whose items have options, `DeliveryActions` chooses
+//! what the consumer does with each delivery.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -29,7 +30,7 @@ const FORGOTTEN: usize = 4;
 const LATE: usize = 4;
 /// Time for which a consumer holds a delivery that it acks late on purpose. It is longer than the lease.
 pub const LATE_AFTER: Duration = Duration::from_secs(7);
-/// Percentage of turns on which a consumer closes its session without settling the deliveries it holds.
+/// Chance in percent, on each timer tick, that a consumer closes its session without acking the deliveries it holds.
 const LEAVING: usize = 2;
 
 pub async fn consume(mut actor: Actor) {
@@ -142,14 +143,15 @@ pub fn ids(deliveries: &[Delivery]) -> Vec<DeliveryId> {
     deliveries.iter().map(|Delivery { item, attempt }| DeliveryId { item: *item, attempt: *attempt }).collect()
 }
 
-/// Returns the request id for a call on these deliveries, built from the actor, the kind of call, the queue and the
-/// first delivery. The id is unique, because a consumer makes each kind of call only once per delivery.
+/// Returns the request id for an ack, nack or extension of `deliveries`. The id combines the actor, the kind of call,
+/// the queue and the first delivery. The id is unique, because a consumer makes each kind of call only once per
+/// delivery.
 pub fn request_id(actor: &Actor, what: &str, queue: u16, deliveries: &[Delivery]) -> String {
     let Delivery { item, attempt } = deliveries.first().copied().unwrap_or_default();
     format!("{what}-{}-{queue}-{item}-{attempt}", actor.number)
 }
 
-/// Converts the response to an ack, nack or extension to its history record.
+/// Returns the history record for the server's response to an ack, nack or lease extension.
 pub fn settled(revision: u64, results: impl Iterator<Item = Acknowledged>) -> (u64, Answer) {
     let results = results.map(|result| match result {
         Acknowledged::Acked => AckResult::Acked,

@@ -35,8 +35,8 @@ pub struct DeliveryActions {
     extended: Vec<Delivery>,
     /// Deliveries to ack later, sorted by due time.
     later: VecDeque<(Instant, Delivery)>,
-    /// All deliveries for which an action was chosen, including ignored ones. If a stream repeats one of them, no
-    /// second action is chosen.
+    /// All deliveries for which the consumer has chosen an action, including the action of ignoring the delivery. The
+    /// set prevents a second action when a new stream repeats a delivery.
     decided: BTreeSet<Delivery>,
 }
 
@@ -72,7 +72,8 @@ impl DeliveryActions {
         self.later.insert(place, (due, delivery));
     }
 
-    /// Performs the due actions, through the session or by unary calls. Returns false if any outcome is unknown.
+    /// Sends the acks, nacks, rejections and lease extensions that are due, through the session or by unary calls.
+    /// Returns false if any of these calls has an unknown outcome.
     pub async fn settle(&mut self, actor: &mut Actor, attached: Option<&Attached>) -> bool {
         let mut acked = std::mem::take(&mut self.acked);
         while let Some((_, delivery)) = self.later.pop_front_if(|(due, _)| *due <= Instant::now()) {

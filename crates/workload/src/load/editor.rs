@@ -1,8 +1,11 @@
-//! Editors that insert tokens such as `[w3-17]` into documents, building on each other's edits.
+//! Editors that insert text tokens such as `[w3-17]` into documents, building on each other's edits.
 //!
-//! If the outcome of a push is unknown, the editor discards its copy of the document. It continues with a new Yjs
-//! client id, so that no Yjs clock value is used for two different updates. An editor's copy therefore holds only
-//! committed updates. If the server rejects an update that builds on them, the server has lost data.
+//! If the outcome of pushing an update is unknown, the editor discards its copy of the document. An editor's copy
+//! therefore holds only committed updates. If the server rejects an update that builds on this copy, the server has
+//! lost data.
+//!
+//! After discarding its copy, the editor takes a new Yjs client id. Keeping the old id could give two different updates
+//! the same client id and clock.
 
 use bytes::Bytes;
 use conclave_client::UpdateKind;
@@ -16,9 +19,9 @@ use super::{DOCUMENTS, document_name};
 use crate::history::{Answer, Call, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
-/// Percentage of turns on which an editor fetches the other editors' updates.
+/// Chance in percent, on each timer tick, that an editor fetches the other editors' updates.
 const CATCHING_UP: usize = 10;
-/// Percentage of turns on which an editor closes its session and opens a new one.
+/// Chance in percent, on each timer tick, that an editor closes its session and opens a new one.
 const LEAVING: usize = 2;
 
 /// One editor's state for one document.
@@ -74,7 +77,8 @@ impl DocumentEditor {
         matches!(actor.ask(Some(attached.number), call, send, pushed).await, CallResult::Done(_))
     }
 
-    /// Returns an update that inserts the token between existing tokens: at the start, at the end, or after a `]`.
+    /// Returns an update that inserts the text of `value`, such as `[w3-17]`. To avoid splitting an earlier insertion,
+    /// the position is the start of the document, its end, or just after a `]`.
     fn edit(&mut self, actor: &mut Actor, value: Value) -> Option<Bytes> {
         let text = self.replica.text(ROOT);
         let at = match actor.dice.roll(4) {
@@ -85,12 +89,12 @@ impl DocumentEditor {
                 text[from..].find(']').map_or(text.len(), |end| from + end + 1)
             }
         };
-        // Tokens are ASCII, so byte offsets equal Yjs positions.
+        // The document contains only ASCII, so the byte offset `at` is also the Yjs position.
         self.replica.edit(ROOT, &[Edit { at: at as u32, delete: 0, insert: value.token() }]).ok()
     }
 
-    /// Fetches and applies the updates that this replica lacks. A failed fetch is ignored; if an update fails to apply,
-    /// the replica is discarded.
+    /// Fetches and applies the updates that the editor's copy of the document lacks. A failed fetch is ignored. If an
+    /// update fails to apply, the editor discards its copy.
     async fn catch_up(&mut self, actor: &Actor) {
         let vector = self.replica.state_vector();
         let name = document_name(&actor.name, self.document);

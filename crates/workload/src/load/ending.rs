@@ -1,11 +1,11 @@
-//! The final phase of a run: with all hosts up and no writers, reads all data back.
+//! The final phase of a run, which reads all data back while all hosts are up and no client writes.
 //!
-//! First the queues are drained, and their dead letters are listed. The receives and acks of the drain are recorded in
-//! the history too. Then each room is read in full: its log, its documents, and the messages that subscribers missed.
-//! Documents are read both by readers that stayed open during the run and by new ones.
+//! The phase first drains the queues and lists their dead letters. The history also records the receives and acks that
+//! drain the queues. Next, the phase reads each room's message log and documents, and lets each log subscriber catch
+//! up. Each document is read by the clients that kept it open during the run, and by new clients.
 //!
-//! A write that timed out earlier may still be applied during this phase. The room's revision then changes, and the
-//! room is read again.
+//! A write that timed out earlier may still be applied during this phase. If a room's revision changes while the room
+//! is being read, the phase reads the room again.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -36,7 +36,8 @@ const DRAIN_WITHIN: Duration = Duration::from_secs(60);
 const LEASE: Duration = Duration::from_secs(30);
 const WAIT: Duration = Duration::from_secs(1);
 const DRAIN_ITEMS: u32 = 100;
-/// Maximum attempts to read a room. The read is repeated if a late write changed the room.
+/// Maximum number of attempts to read a room's final state. The read is repeated if a write that timed out earlier is
+/// applied during the read.
 const READINGS: usize = 10;
 
 /// Reads all rooms back. An error means that the cluster is not responding.
@@ -66,7 +67,8 @@ pub async fn revision(client: &Client, room: &str) -> Result<u64> {
     Ok(client.get_room(request).await?.revision)
 }
 
-/// Drains the given queues of a room. Returns the number of items left in each at the time limit.
+/// Drains the given queues of a room. Returns the number of items that each queue still holds when draining stops, at
+/// the latest at the time limit.
 pub async fn drain(
     client: &Client,
     recorder: &Arc<Recorder>,

@@ -31,19 +31,20 @@ const WAIT: Duration = Duration::from_millis(500);
 const RECEIVE_ITEMS: u32 = 128;
 /// Number of consumers per room that never ack.
 const IDLE: usize = 3;
-/// Items per receive for the consumer that acks too late on purpose. It acks at most `LATE_BY` after the lease has
-/// expired.
+/// Items per receive for the consumer that acks too late on purpose. This consumer sends each ack at most `LATE_BY`
+/// after the lease has expired.
 const LATE_ITEMS: u32 = 8;
 const LATE_BY: Duration = Duration::from_secs(2);
-/// Items per send while filling the queue. Once the queue is filled, one more item is sent at intervals of
-/// `NOW_AND_THEN`, so that writes continue.
+/// Items per send while filling the queue. After filling the queue, the sender adds one item per `NOW_AND_THEN`
+/// interval, so that the run keeps writing.
 const FILL: u32 = 100;
 const NOW_AND_THEN: Duration = Duration::from_secs(1);
-/// Interval between an actor's requests. A short interval does not cause busy polling, because a receive blocks while
-/// no item is ready.
+/// Interval between an actor's requests. The interval can be short without causing busy polling, because the server
+/// delays its reply to a receive while no item is ready.
 const PACE: Duration = Duration::from_millis(20);
-/// Number of lease expiries to force per item. The number of queued items is the wanted total divided by this. With
-/// more items the run would end before many leader changes had occurred; with fewer it would take too long.
+/// Number of times that each item's lease should expire. The workload divides the wanted total of expiries by this
+/// number to decide how many items to queue. With more items, the run would reach the total before many leader changes
+/// had occurred. With fewer items, the run would take too long.
 const SHARE_OF_WANTED: u64 = 80;
 const FEWEST_ITEMS: u64 = 20;
 const MOST_ITEMS: u64 = 900;
@@ -63,7 +64,8 @@ pub struct Forced {
     pub counted: u64,
 }
 
-/// Counts expired leases by tracking the highest attempt of each item, by room and item number.
+/// Counts expired leases. It remembers each item's highest delivery attempt number, and counts every increase of that
+/// number as an expiry.
 pub struct ExpiryCounter {
     attempts: Mutex<BTreeMap<(usize, u64), u32>>,
     leases: AtomicU64,
@@ -183,7 +185,8 @@ async fn fill(mut actor: Actor, items: u32) {
         let batch = Batch::plain((serial + 1..=serial + count).map(|serial| Value { writer, serial }));
         serial += count;
         let request = batch.request(&actor.name, DEFAULT_QUEUE, format!("fill-{writer}-{serial}"));
-        // The result can be ignored: `ask` records it in the history, and the exact number of items does not matter.
+        // `ask` records the result in the history. A failed send needs no retry, because the exact number of queued
+        // items does not matter.
         let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
         if serial >= items {
             tokio::select! {
@@ -236,8 +239,8 @@ async fn receive_and_ack_late(mut actor: Actor, ended: Arc<ExpiryCounter>) {
     }
 }
 
-/// Builds a receive request with a new consumer name each time. If one consumer let all its leases expire, the queue
-/// would treat that as a crash and redeliver the items one at a time.
+/// Builds a receive request with a new consumer name each time. If all leases of one named consumer expired, the queue
+/// would assume that the consumer had crashed. The queue would then redeliver that consumer's items one at a time.
 fn receive(actor: &Actor, number: u64, most: u32) -> (ReceiveItemsRequest, Call) {
     let consumer = format!("{}-{number}", actor.number);
     let request = ReceiveItemsRequest { consumer, ..receive_request(&actor.name, DEFAULT_QUEUE, most, WAIT, LEASE) };

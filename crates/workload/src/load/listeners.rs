@@ -1,7 +1,8 @@
-//! Clients that follow a room's log or keep a document open. Each resumes from its cursor after any stream failure.
+//! Clients that subscribe to a room's message log or keep a document open. After any stream failure, a client resumes
+//! from the last data that it received.
 //!
-//! Although streams reconnect automatically, they are also dropped and reopened at random, like those of a client that
-//! was offline.
+//! The streams reconnect automatically. To imitate going offline, each client also drops its stream at random and opens
+//! a new one.
 
 use std::time::Duration;
 
@@ -19,9 +20,9 @@ use crate::news::{Assembly, News, ROOT, news};
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Probability, per thousand stream updates, that a listener disconnects and reconnects.
+/// Chance in 1,000, after each element of its stream, that a client disconnects and reconnects.
 const LEAVING: usize = 5;
-/// Base of the Yjs client ids for readers' replicas, chosen not to collide with the writers' ids.
+/// First Yjs client id for the readers' copies of documents. It is high enough not to collide with the editors' ids.
 const COPY_CLIENTS: u64 = 1 << 40;
 
 /// Follows the room's log through a dedicated gRPC stream.
@@ -123,7 +124,8 @@ impl Transcript {
         true
     }
 
-    /// Records the error as an interruption if it means that the server has lost a revision that it sent earlier.
+    /// Adds the error to `breaks` if its code shows that the server has lost a revision that it had already sent to
+    /// this subscriber.
     fn record_lost_revision_error(&mut self, error: &ClientError) {
         let code = error.code;
         if [tonic::Code::OutOfRange, tonic::Code::NotFound, tonic::Code::DataLoss].contains(&code) {
@@ -187,8 +189,8 @@ impl Copy {
         client.open_document(OpenDocumentRequest { name, state_vector, ..Default::default() }).await
     }
 
-    /// Applies one element of the stream. Returns `None` if the stream has ended, otherwise whether it has caught up
-    /// with the document.
+    /// Applies one element of the document's stream to this copy. Returns `Some(true)` if the server reports that the
+    /// copy has caught up, `None` if the stream has ended, and `Some(false)` in all other cases.
     fn take(&mut self, told: Option<Result<Update, ClientError>>, assembly: &mut Assembly) -> Option<bool> {
         let update = told?.ok()?;
         match news(update, assembly) {

@@ -10,7 +10,7 @@ use crate::history::{Answer, Call, Value};
 
 /// Maximum number of posts in flight.
 const BURST: usize = 3;
-/// Percentage of turns on which the actor closes its session and opens a new one.
+/// Chance in percent, on each timer tick, that the actor closes its session and opens a new one.
 const LEAVING: usize = 2;
 /// Percentage of acknowledged calls that are repeated to test idempotency.
 const AGAIN: usize = 10;
@@ -26,8 +26,8 @@ fn posted(response: &PostMessageResponse) -> (u64, Answer) {
     (response.revision, Answer::Done)
 }
 
-/// Posts bursts of messages through a session. After each burst it reads the room, whose revision must include those
-/// posts.
+/// Posts bursts of messages through a session. After each burst, the actor reads the room's revision, which must be at
+/// least the revision of each post in the burst.
 pub async fn post_in_session(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while let Some(attached) = actor.attach().await {
@@ -60,9 +60,9 @@ async fn get_room(actor: &Actor, attached: &Attached) -> CallResult<GetRoomRespo
     actor.ask(Some(attached.number), Call::GetRoom, send, |read: &GetRoomResponse| (read.revision, Answer::Done)).await
 }
 
-/// Posts messages by unary calls with a request id. A call and its retries after lost replies are recorded as one
-/// operation. Sometimes an acknowledged call is sent again, and recorded as a separate operation. It must get the same
-/// reply as the original.
+/// Posts messages by unary calls with a request id. The history records a call and its retries after lost replies as
+/// one operation. Sometimes the actor repeats an acknowledged call, and records the repetition as a separate operation.
+/// The repetition must get the same reply as the original call.
 pub async fn post_by_calls(mut actor: Actor) {
     let (writer, mut serial) = (actor.recorder.next_writer(), 0);
     while actor.turn().await {
@@ -71,14 +71,15 @@ pub async fn post_by_calls(mut actor: Actor) {
         let again = actor.dice.roll(100) < AGAIN;
         let told = actor.ask(None, Call::Post { value, again: false }, || call(&actor, value), posted).await;
         if again && matches!(told, CallResult::Done(_)) {
-            // The outcome is recorded for the checker and not needed here.
+            // `ask` records the outcome in the history, where the checker compares it with the original reply.
             let _ = actor.ask(None, Call::Post { value, again: true }, || call(&actor, value), posted).await;
         }
     }
 }
 
-/// Posts a message, retrying if the cluster is unavailable. If no attempt succeeds, returns the first error: the first
-/// attempt may have taken effect, even if later ones were rejected.
+/// Posts a message, retrying if the cluster is unavailable. If no attempt succeeds, returns the error of the first
+/// attempt. A later rejection would wrongly suggest that the post had no effect, although the first attempt may have
+/// been applied.
 async fn call(actor: &Actor, value: Value) -> Result<PostMessageResponse, ClientError> {
     let request = || request(&actor.name, value, format!("post-{value}"));
     let first = match actor.client.post_message(request()).await {

@@ -21,7 +21,7 @@ pub const QUEUES: u16 = 2;
 
 /// The cluster's default for `max_attempts`.
 const DEFAULT_ATTEMPTS: u32 = 10;
-/// `max_attempts` of the queue whose items have options. It is low enough that dead letters occur, but high enough that
+/// `max_attempts` of `OPTIONS_QUEUE`. The limit is low enough that some items are dead-lettered, but high enough that
 /// most items are acked.
 const RICH_ATTEMPTS: u32 = 3;
 const RICH_BACKOFF: Duration = Duration::from_millis(300);

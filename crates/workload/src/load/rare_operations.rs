@@ -21,10 +21,11 @@ use crate::news::ROOT;
 
 /// Number of rooms that are repeatedly created and deleted.
 const ROOMS: u16 = 2;
-/// Key in a room's metadata under which each create or update stores a unique number, so that a read shows which write
-/// it saw.
+/// Key in a room's metadata. Each create or update stores a unique number under this key, so the number that a read
+/// returns identifies the last write.
 const LABEL: &str = "label";
-/// Base of the Yjs client ids for scratch documents, chosen not to collide with other ids.
+/// First Yjs client id for the temporary documents that this module creates. It is high enough not to collide with the
+/// ids of editors and readers.
 const SCRATCH_CLIENTS: u64 = 1 << 41;
 /// Time for which an actor reads each event stream that it opens.
 const LISTENS_FOR: Duration = Duration::from_millis(300);
@@ -36,7 +37,8 @@ struct Seen {
     etag: String,
 }
 
-/// Runs one actor's less frequent operations. `base` is a permanent room for the operations that need one.
+/// Runs one actor's less frequent operations. `base` names a room that is never deleted, which the operations on
+/// documents, participants and event streams use.
 pub async fn run(mut actor: Actor, base: String) {
     let (number, mut serial) = (actor.number, 0);
     let mut seen: Vec<Option<Seen>> = vec![None; usize::from(ROOMS)];
@@ -44,7 +46,8 @@ pub async fn run(mut actor: Actor, base: String) {
         let room = actor.dice.roll(usize::from(ROOMS)) as u16;
         let name = format!("rooms/{base}-{room}");
         serial += 1;
-        // Including the actor number makes labels unique across actors.
+        // `label` identifies this write in the room's metadata. It includes the actor's number, so that no two actors
+        // write the same label.
         let label = number * 1_000_000 + serial;
         match actor.dice.roll(12) {
             0 | 1 => create(&actor, room, name, label).await,
@@ -108,7 +111,7 @@ fn labelled(label: u32) -> BTreeMap<String, String> {
     [(LABEL.to_owned(), label.to_string())].into()
 }
 
-/// Creates a scratch document, sends awareness for it, renames it and deletes it.
+/// Creates a temporary document, sends a Yjs awareness update for it, renames it and deletes it.
 async fn documents(actor: &Actor, base: &str, serial: u32) {
     let name = |suffix: &str| format!("rooms/{base}/documents/scratch-{}-{serial}{suffix}", actor.number);
     let client = YjsClient(SCRATCH_CLIENTS + (u64::from(actor.number) << 20) + u64::from(serial));
@@ -142,7 +145,8 @@ async fn people(actor: &Actor, base: &str) {
     }
 }
 
-/// Opens the room's ephemeral, participant and room streams, and reads each briefly.
+/// Opens a `ReceiveEphemeral`, a `WatchParticipants` and a `WatchRoom` stream on the room, and reads each stream
+/// briefly.
 async fn listen(actor: &Actor, base: &str) {
     let name = format!("rooms/{base}");
     let receive = ReceiveEphemeralRequest { parent: name.clone(), ..Default::default() };
@@ -165,7 +169,7 @@ async fn hear<R: conclave_client::StreamRequest>(stream: Option<EventStream<R>>)
             }
         }
     };
-    // A timeout is not an error: the stream is not required to catch up within this short time.
+    // Ignore a timeout: the server need not send all its pending events within `LISTENS_FOR`.
     let _ = timeout(LISTENS_FOR, listening).await;
 }
 
@@ -175,7 +179,8 @@ impl Actor {
         self.told(call, asked, |_| RareOutcome::Done).await
     }
 
-    /// Runs an operation and records the outcome that `says` derives from its response.
+    /// Runs an operation and records its outcome in the history. `says` converts a successful response to the recorded
+    /// outcome.
     async fn told<T>(
         &self,
         call: RareCall,

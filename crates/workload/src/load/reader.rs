@@ -17,7 +17,7 @@ pub async fn read(mut actor: Actor) {
         let document = actor.dice.roll(usize::from(DOCUMENTS)) as u16;
         let client = actor.client.clone();
         let parent = actor.name.clone();
-        // The results are recorded for the checker and not needed here.
+        // `ask` records each result in the history for the checker, so the return values are ignored.
         match actor.dice.roll(5) {
             0 => {
                 let request = GetRoomRequest { name: parent, ..Default::default() };
@@ -52,8 +52,8 @@ pub fn counted(read: &GetQueueResponse) -> (u64, Answer) {
     (read.revision, Answer::Counted { size: read.queue.as_ref().map_or(0, |queue| queue.size) })
 }
 
-/// Converts a document read to its history record. If the text cannot be extracted, the error message is recorded in
-/// its place, and the checker reports it as invalid content.
+/// Converts a document read to its history record. If the response's JSON cannot be parsed, the error message is
+/// recorded as the document's text. The checker then reports that text as invalid.
 fn holds(read: &DescribeDocumentResponse) -> (u64, Answer) {
     let values = match root_text_from_json(&read.json) {
         Ok(text) => Values::parse_from_text(&text),

@@ -14,7 +14,8 @@ use crate::history::{ItemOptions, Value};
 const BATCH: usize = 3;
 /// The actor alternates between a session and unary calls, switching after this many turns.
 const TURNS: usize = 50;
-/// Percentage of sends that test deduplication, by repeating those items of the previous send that had a message id.
+/// Percentage of sends that test deduplication. Such a send repeats every item of the previous send that had a message
+/// id.
 const AGAIN: usize = 20;
 /// Percentages of items that get a group, a delay, a priority or a message id. Items in a group never have a delay.
 const GROUPED: usize = 40;
@@ -22,8 +23,8 @@ const DELAYED: usize = 15;
 const PRIORITISED: usize = 30;
 const NAMED: usize = 60;
 const GROUPS: usize = 3;
-/// Maximum delivery delay of an item. It is well above the checker's timing tolerance, so that an early delivery is
-/// detected, and far below the length of a run.
+/// Maximum delivery delay of an item. The delay is well above the timing error that the checker tolerates, so the
+/// checker can detect an early delivery. The delay is also much shorter than a run.
 const DELAY: Duration = Duration::from_secs(5);
 
 pub async fn send(mut actor: Actor) {
@@ -50,11 +51,12 @@ pub async fn send(mut actor: Actor) {
                 break;
             }
             let batch = items.next(&mut actor);
-            // Each send gets a new request id. Only the message id can then make the queue drop a resent item, which is
-            // what we test.
+            // This sender tests deduplication by message id. Each send gets a new request id, so that the server does
+            // not treat a resent item as a retry of the earlier request.
             let request_id = format!("rich-{}-{}", items.writer, items.sends);
             let request = batch.request(&actor.name, OPTIONS_QUEUE, request_id);
-            // The outcome is recorded and does not affect the next batch, even one that repeats these items.
+            // `ask` records the outcome in the history. The next batch may resend these items whether or not this send
+            // succeeded.
             let _ = actor.ask(None, batch.call(OPTIONS_QUEUE), || actor.client.send_items(request), sent).await;
         }
     }

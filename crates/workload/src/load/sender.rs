@@ -10,7 +10,7 @@ use crate::history::{Answer, Value};
 
 /// Maximum number of items per send.
 const BATCH: usize = 4;
-/// The actor alternates between a session and unary calls, switching after this many turns.
+/// The actor alternates between a session and unary calls, switching after this many ticks of its timer.
 const TURNS: usize = 50;
 
 /// Converts a send response to its history record: the revision and the item numbers.
@@ -45,7 +45,7 @@ pub async fn send(mut actor: Actor) {
             let batch = values.next(&mut actor);
             let request =
                 batch.request(&actor.name, DEFAULT_QUEUE, format!("send-{}-{}", values.writer, values.serial));
-            // The outcome is recorded and does not affect the next batch.
+            // `ask` records the outcome in the history. The actor continues with a new batch even if this send failed.
             let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
         }
     }
@@ -62,7 +62,7 @@ pub async fn send_max_size_items(actor: Actor, calls: u32) {
         let first = call * LARGEST as u32 + 1;
         let batch = Batch::largest((first..first + LARGEST as u32).map(|serial| Value { writer, serial }));
         let request = batch.request(&actor.name, DEFAULT_QUEUE, format!("much-{writer}-{call}"));
-        // The outcome is recorded and does not affect the next send.
+        // `ask` records the outcome in the history. The actor continues with new items even if this send failed.
         let _ = actor.ask(None, batch.call(DEFAULT_QUEUE), || actor.client.send_items(request), sent).await;
     }
 }

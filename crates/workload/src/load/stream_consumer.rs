@@ -1,7 +1,8 @@
-//! Consumes the queue with item options through a delivery stream, under one consumer name for the whole run.
+//! Consumes `OPTIONS_QUEUE` through a `ConsumeItems` stream, under one consumer name for the whole run.
 //!
-//! The consumer sometimes drops its stream and opens a new one. If the gateway reported the disconnect, the deliveries
-//! that the consumer held count as failed. Otherwise the new stream repeats them.
+//! The consumer sometimes drops its stream and opens a new one. If the gateway reports the disconnect to the queue, the
+//! consumer's unacked deliveries count as failed. If the gateway does not report it, the new stream repeats those
+//! deliveries.
 
 use conclave_client::{ClientError, EventStream, Update, UpdateKind};
 use conclave_proto::v1::ConsumeItemsRequest;
@@ -18,7 +19,7 @@ use crate::history::StreamDelivery;
 
 /// Maximum number of unsettled deliveries that the consumer holds.
 const WINDOW: u32 = 6;
-/// Percentage of turns on which the consumer drops its stream and opens a new one.
+/// Chance in percent, on each timer tick, that the consumer drops its stream and opens a new one.
 const LEAVING: usize = 4;
 
 pub async fn consume(mut actor: Actor) {
@@ -41,8 +42,8 @@ fn request(actor: &Actor) -> ConsumeItemsRequest {
     }
 }
 
-/// Waits for the next stream element or the actor's timer. Handles the element, or on the timer sends the acks, nacks
-/// and extensions that are due. Returns false when the stream should be closed.
+/// Waits for the next stream element or the next tick of the actor's timer. For an element, records its deliveries. For
+/// a tick, sends the acks, nacks and lease extensions that are due. Returns false when the stream should be closed.
 async fn next(
     actor: &mut Actor,
     stream: &mut EventStream<ConsumeItemsRequest>,
@@ -55,7 +56,8 @@ async fn next(
             if !is_turn {
                 return false;
             }
-            // The outcomes are recorded, and items whose call had no effect are redelivered.
+            // `settle` records the outcomes in the history. A failed ack or nack needs no retry, because the queue
+            // redelivers the item.
             actions.settle(actor, None).await;
             actor.dice.roll(100) >= LEAVING
         }
@@ -73,8 +75,8 @@ fn take(
 ) -> bool {
     let Some(Ok(update)) = told else { return false };
     let UpdateKind::Events(batch) = update.kind else { return true };
-    // Deliveries that cannot be decoded are never acked. The failure is not hidden: the checker reports the items left
-    // in the queue at the end.
+    // If the batch cannot be decoded, the consumer never acks its deliveries. The test still notices the failure,
+    // because the checker reports items that remain in the queue at the end of the run.
     let Ok(events) = batch.events() else { return false };
     for event in events {
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
