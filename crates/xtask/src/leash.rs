@@ -1,9 +1,9 @@
-//! Runs a program under a watchdog that kills it when the calling xtask process ends for any reason.
+//! Runs a program under a watchdog, which kills the program when the calling xtask process ends for any reason.
 //!
-//! Ctrl-C ends xtask before it can kill its children. The program is therefore started by a second process of this
-//! executable, the watchdog or "leash". The watchdog has its own process group, so Ctrl-C does not reach it. It reads
-//! from a pipe that xtask holds open. When the pipe closes, the watchdog kills the program and all its descendants,
-//! including stopped processes and those in other process groups.
+//! Ctrl-C ends xtask before xtask can kill its children. xtask therefore starts the program through a second xtask
+//! process, the watchdog or "leash". The watchdog has its own process group, so Ctrl-C does not reach the watchdog. The
+//! watchdog reads from a pipe that xtask holds open. When the pipe closes, the watchdog kills the program and all its
+//! descendants, even descendants that are stopped or in other process groups.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -17,9 +17,11 @@ use crate::bounded;
 /// Name of the internal task that calls [`run`]. It is not meant to be typed by users.
 pub const TASK: &str = "leash";
 
-/// Wraps `command` in the watchdog. The caller must keep the spawned process's stdin open.
+/// Returns a command that runs `command` under the watchdog process. The caller must keep the watchdog's stdin open,
+/// because the watchdog kills the program when its stdin closes.
 pub fn leashed(command: &Command) -> Command {
-    // Use /proc/self/exe instead of the path, because another build may have replaced the file.
+    // Start this executable through /proc/self/exe and not through its file path, because another build may have
+    // replaced the file at that path.
     let mut leash = Command::new("/proc/self/exe");
     leash.arg(TASK).arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
@@ -50,7 +52,8 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
 }
 
 fn kill_group_when_stdin_closes() {
-    // The parent xtask process never writes to this stdin, so the copy returns only when the parent has ended.
+    // The parent xtask process never writes to the watchdog's stdin. `io::copy` therefore blocks until the parent exits
+    // and the pipe closes.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     bounded::kill_own_group();
 }
@@ -67,7 +70,8 @@ mod tests {
     const WITHIN: Duration = Duration::from_secs(10);
     const KILLED: i32 = 9;
 
-    /// Acts as the watchdog process for the next test. Does nothing when run as a normal test.
+    /// Serves as the watchdog process that `closing_stdin_kills_a_stopped_descendant_in_another_process_group` starts.
+    /// Does nothing when run as a normal test.
     #[test]
     fn watchdog_process_for_the_next_test() {
         if let Ok(script) = std::env::var(SCRIPT) {

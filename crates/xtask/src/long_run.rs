@@ -1,8 +1,9 @@
 //! Runs a long version of one test suite and writes a report.
 //!
-//! The suite is the same as in `cargo xtask test`, but environment variables make it do more work. The suite writes its
-//! counts to the file named by `CONCLAVE_REPORT`. This module adds the date, commit, command and verdict. Because the
-//! verdict does not come from the suite, a suite that hangs or crashes cannot leave a report that looks successful.
+//! The suite is the same as in `cargo xtask test`, but environment variables make the suite do more work. The suite
+//! writes its statistics to the file named by `CONCLAVE_REPORT`. This module adds the date, the commit, the command and
+//! whether the suite passed. This module derives pass or fail from how the test process ended, so a suite that hangs or
+//! crashes cannot leave a successful report.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
@@ -15,7 +16,7 @@ use crate::cargo::Cargo;
 
 /// Folder for reports, relative to the workspace root.
 pub const REPORTS: &str = "tests/reports";
-/// Environment variable with the path to which the suite writes its counts.
+/// Environment variable with the path of the file to which the suite writes its statistics for the report.
 const REPORT: &str = "CONCLAVE_REPORT";
 
 /// Configuration of one long run.
@@ -25,7 +26,7 @@ pub struct LongRun<'a> {
     pub title: &'a str,
     /// True if the suite starts the `conclave` binary.
     pub needs_product: bool,
-    /// Package of the test. The next two fields name the test executable and the test in it.
+    /// Cargo package that contains the test. `target` names the test executable, and `test` names the test function.
     pub package: &'a str,
     pub target: &'a str,
     pub test: &'a str,

@@ -1,7 +1,7 @@
 //! Project tasks: the commands that developers and CI use to set up, run, test, check and benchmark Conclave.
 //!
 //! This crate must not depend on any workspace crate: it has to build in seconds on a machine that cannot build RocksDB
-//! yet. Start with [`setup`], which every task runs first, then [`test_run`] and [`checks`].
+//! yet. Start reading at [`setup`], which every task runs first. Then read [`test_run`] and [`checks`].
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 mod bounded;
@@ -127,7 +127,8 @@ fn run() -> Result<ExitCode> {
     }
 }
 
-/// Installs the system packages that `purpose` needs, and returns the [`Cargo`] that runs the builds.
+/// Installs the system packages that `purpose` needs. Returns the [`Cargo`] value through which the task runs its
+/// builds.
 fn prepared(purpose: Purpose) -> Result<Cargo> {
     setup::run(purpose)?;
     Cargo::find()

@@ -1,7 +1,8 @@
-//! Mutation testing for the suites: injects seven bugs, one at a time, and checks that each is caught.
+//! Mutation testing for the test suites: injects seven bugs, one at a time, and checks that a test catches each bug.
 //!
-//! A bug is caught if its test fails and reports a violation, in a line that begins with [`VIOLATION`]. A hang or a
-//! failure for another reason does not count. The suite must also pass on the same binary without an injected bug.
+//! A bug counts as caught if its test fails and reports a violated guarantee, in a line that begins with [`VIOLATION`].
+//! A test that hangs or fails for another reason has not caught the bug. The suite must also pass on the same binary
+//! without an injected bug.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -17,9 +18,10 @@ use crate::test_run::{Binaries, test_command};
 
 /// Prefix with which a suite reports a violated guarantee; see `conclave_tests::violation`.
 const VIOLATION: &str = "violation: ";
-/// Time limit for the build. It is usually cached; a cold build takes as long as for `cargo xtask test`.
+/// Time limit for the build. The build is usually cached; without a cache it takes as long as the build of `cargo xtask
+/// test`.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
-/// Time limit for one suite at its normal size.
+/// Time limit for one test suite with its default amount of work.
 const SUITE_LIMIT: Duration = Duration::from_secs(10 * 60);
 
 /// A planted bug and the test that is meant to catch it.
@@ -57,7 +59,7 @@ impl Run {
 /// Injects each bug, prints whether it was caught, and writes the report.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let faults = build_fault_injection_binary(cargo)?;
-    // Use the fault-injection binary everywhere, so that runs differ only in the injected bug.
+    // Use the fault-injection binary in place of the normal binary too, so that runs differ only in the injected bug.
     let binaries = Binaries { product: Some(&faults), faults: Some(&faults) };
     let suite = cargo.build_test(SUITES, SUITE)?;
 
@@ -92,7 +94,8 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     Ok(if caught == total { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Builds the binary with crash points and planted bugs, and returns its path.
+/// Builds the `conclave` binary in which tests can trigger crashes and enable deliberate bugs. Returns the binary's
+/// path.
 pub fn build_fault_injection_binary(cargo: &Cargo) -> Result<PathBuf> {
     let mut messages = String::new();
     let end = bounded::run(cargo.build_command(Build::Faults), BUILD_LIMIT, |line| {
@@ -103,12 +106,12 @@ pub fn build_fault_injection_binary(cargo: &Cargo) -> Result<PathBuf> {
     cargo.copy_fault_injection_binary(&parse_artifacts(&messages))
 }
 
-/// Runs the whole suite without an injected bug. If `planted` names a bug and a test, runs only that test, with the bug
-/// enabled.
+/// Runs the whole suite without an injected bug if `planted` is `None`. If `planted` names a bug and a test, enables
+/// that bug and runs only that test.
 fn run_suite(suite: &TestExecutable, binaries: Binaries<'_>, planted: Option<(&str, &str)>) -> Result<Run> {
     let filters = planted.map(|(_, test)| vec!["--exact".to_owned(), test.to_owned()]).unwrap_or_default();
     let direct = test_command(suite, binaries, &filters);
-    // Merge stderr into stdout, because violations are reported in panic messages.
+    // Merge stderr into stdout. A test reports a violated guarantee by panicking, and panic messages go to stderr.
     let mut command = Command::new("sh");
     command.args(["-c", "exec \"$0\" \"$@\" 2>&1"]).arg(direct.get_program()).args(direct.get_args());
     command.envs(direct.get_envs().filter_map(|(name, value)| Some((name, value?))));

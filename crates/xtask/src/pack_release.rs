@@ -1,6 +1,7 @@
 //! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package.
 //!
-//! The packaging script defines their contents. The `quickstart` suite runs the same script.
+//! A packaging script defines what the archive and the package contain. The `quickstart` test suite runs the same
+//! script.
 
 use std::process::{Command, ExitCode, Stdio};
 

@@ -1,8 +1,9 @@
-//! Installs the npm and PyPI packages that the suites, the web page and the Yjs comparison need.
+//! Installs the npm and PyPI packages that the test suites, the web page and the benchmark against other Yjs servers
+//! need.
 //!
-//! Each set of packages goes next to the target directory, into a folder named after a hash of its lock files. Node
-//! itself is not installed. Without Node or registry access nothing is installed, and the code that needs the packages
-//! reports that.
+//! Each set of packages is installed in its own folder next to the target directory. The folder's name contains a hash
+//! of the set's lock files. This module needs Node to be installed already. Without Node or registry access, no package
+//! is installed, and each task or test that needs a package reports that it is missing.
 
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
@@ -15,7 +16,8 @@ use anyhow::{Context, Result, bail};
 use crate::bounded;
 use crate::setup::on_path;
 
-/// Time limit for one download: a few megabytes of packages, or 50 MB for Node itself.
+/// Time limit for one download. Most downloads are a few megabytes; the Node version that runs the compared Yjs servers
+/// is 50 MB.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
 
@@ -72,8 +74,8 @@ pub const CHART: Pins = Pins {
 pub const FOR_TESTS: [&Pins; 4] = [&EDITORS, &BROWSER, &PAGE, &CHART];
 
 impl Pins {
-    /// Installs the packages for tests and returns their folder, or `None` if that fails. Tests that need them are then
-    /// skipped and say why.
+    /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed
+    /// installation, tests that need the packages are skipped and print the reason.
     pub fn found(&self, root: &Path, tools: &Path) -> Option<PathBuf> {
         if !has_node() {
             return None;

@@ -1,5 +1,5 @@
-//! Builds the web page's assets from its source. The assets are committed, so that Conclave builds without Node. A test
-//! in `conclave-page` rebuilds and compares them.
+//! Builds the web page's assets from the page's source. The built assets are committed to git, so that Conclave builds
+//! without Node. A test in `conclave-page` rebuilds the assets and compares them with the committed files.
 
 use std::fs;
 use std::process::{Command, ExitCode};
@@ -18,7 +18,8 @@ pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let (source, assets) = (cargo.root().join(SOURCE), cargo.root().join(ASSETS));
     let program = fs::read_to_string(source.join("build.mjs"))?;
     let mut node = Command::new("node");
-    // A module passed with `--eval` resolves its packages from the working directory.
+    // Run Node in the folder of the installed packages, because a module passed with `--eval` looks for its imports in
+    // the working directory.
     node.args(["--input-type=module", "--eval", &program, "--"]).args([&source, &assets]).current_dir(packages);
     let status = node.status().context("cannot run node")?;
     ensure!(status.success(), "the page cannot be made: {status}");

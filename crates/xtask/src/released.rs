@@ -1,7 +1,9 @@
-//! `cargo xtask released`: builds the first release from git history and caches it next to the target directory.
+//! `cargo xtask released`: builds the first release from git history and caches the binary next to the target
+//! directory.
 //!
-//! The `upgrade` suite starts from that release, and benchmarks compare with it. The build reuses the current version's
-//! third-party crates, including RocksDB, so it takes only minutes once those are built.
+//! The `upgrade` suite starts its cluster with the released binary, and benchmarks compare the current version with it.
+//! The build reuses the third-party crates that were compiled for the current version, including RocksDB. If those
+//! crates are compiled already, the build takes only minutes.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

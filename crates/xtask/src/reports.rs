@@ -8,18 +8,18 @@ use anyhow::{Context, Result, bail, ensure};
 use crate::cargo::{Cargo, SUITES};
 use crate::long_run::{self, LongRun};
 
-/// A test suite whose size, such as the number of power cuts, is given on the command line.
+/// A test suite whose amount of work, such as the number of power cuts, is given on the command line.
 struct Suite {
     /// Name of the task and title of its report.
     title: &'static str,
     flag: &'static str,
-    /// Environment variable from which the suite reads its size.
+    /// Environment variable that tells the suite how much work to do, such as the number of power cuts.
     variable: &'static str,
-    /// Default size, which is the size required for a release.
+    /// Default amount of work. A release must pass the suite with this amount.
     default: u64,
     target: &'static str,
     test: &'static str,
-    /// Time allowed per unit of size, such as one power cut, on a busy two-core machine.
+    /// Time allowed for each unit of work, such as one power cut. The time suffices on a busy two-core machine.
     each: Duration,
 }
 
@@ -55,7 +55,8 @@ pub fn damage(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 
 /// Default length of a torture run in minutes, which is the length required for a release.
 const TORTURE_MINUTES: u64 = 20;
-/// Extra time allowed for a torture run to start, read all data back and check it.
+/// Time that a torture run may take beyond its requested duration. The run needs this time to start, and to read back
+/// and check all data at the end.
 const AROUND_TORTURE: Duration = Duration::from_secs(600);
 
 /// `cargo xtask torture --minutes N --seed S`
@@ -80,14 +81,15 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 
 /// Default length of a fuzz run in minutes, for all targets together.
 const FUZZ_MINUTES: u64 = 10;
-/// Extra time allowed for a fuzz run to finish each target's last inputs and to wait for hung workers.
+/// Time that a fuzz run may take beyond its requested duration. The run needs this time to finish each fuzz target's
+/// last inputs and to wait for hung workers.
 const AROUND_FUZZ: Duration = Duration::from_secs(600);
 
 /// `cargo xtask fuzz --minutes N --seed S`
 pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = minutes_and_seed(FUZZ_MINUTES, arguments)?;
-    // Default to a seed from the current time, so that this run tries new inputs. The normal tests already cover the
-    // small seeds.
+    // Without `--seed`, derive the seed from the current time, so that this run tries new inputs. `cargo xtask test`
+    // already covers the low seed numbers.
     let seed = seed.map_or_else(seed_from_current_time, Ok)?;
     let lasts = Duration::from_secs(minutes * 60);
     let run = LongRun {
@@ -108,7 +110,7 @@ fn seed_from_current_time() -> Result<u64> {
     seconds.parse().with_context(|| format!("{seconds}: not a time"))
 }
 
-/// Parses `--minutes` and `--seed`. Without a seed, the run chooses its own.
+/// Parses `--minutes` and `--seed`. Returns `None` for the seed if `--seed` is not given.
 fn minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u64>)> {
     let (mut minutes, mut seed) = (minutes, None);
     let mut rest = arguments;
@@ -141,7 +143,7 @@ fn run(cargo: &Cargo, suite: &Suite, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
-/// Parses the number after `flag`, which is the only argument allowed.
+/// Parses arguments of the form `<flag> N` and returns N, or `default` if there are no arguments.
 pub fn number(flag: &str, default: u64, arguments: &[String]) -> Result<u64> {
     let number = match arguments {
         [] => default,

@@ -1,17 +1,19 @@
 //! Installs the system packages needed to build and test the workspace.
 //!
-//! RocksDB needs a C++ compiler, and libclang for its bindings. ccache is optional; it cuts the C++ build for a second
-//! target directory to about a minute. Suites that inject network, disk and clock faults use system tools and are
-//! skipped without them. Tests that need Chromium or Node are likewise skipped if those are missing; Node is not
-//! installed here (see [`crate::packages`]). Systems for benchmark comparisons are installed only for those benchmarks.
+//! - RocksDB needs a C++ compiler, and libclang for its bindings.
+//! - ccache is optional. With ccache, compiling RocksDB for a second target directory takes about a minute.
+//! - Suites that inject network, disk and clock faults need system tools, and are skipped if the tools are missing.
+//! - Tests that need Chromium or Node are skipped if that program is missing. This module does not install Node (see
+//!   [`crate::packages`]).
+//! - Products that Conclave is benchmarked against, such as RabbitMQ, are installed only when that benchmark runs.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// The compilers that every build uses if ccache is installed. Cargo rebuilds RocksDB when these strings change, so
-/// they are defined only here.
+/// The compiler commands that every build uses if ccache is installed. Cargo rebuilds RocksDB whenever `CC` or `CXX`
+/// changes, so all tasks must take the commands from this one constant.
 const CACHED_COMPILERS: [(&str, &str); 2] = [("CC", "ccache cc"), ("CXX", "ccache c++")];
 
 /// The kind of task to prepare for, which determines the packages needed.
@@ -20,15 +22,15 @@ pub enum Purpose {
     /// Build without RocksDB.
     Trial,
     Build,
-    /// Packages for building Conclave and running the suites that inject system faults or inspect it with external
-    /// tools.
+    /// Packages for building Conclave and for the suites that need system tools. Those suites inject system faults or
+    /// inspect Conclave with external programs.
     Faults,
     /// Packages for building Conclave and comparing it with RabbitMQ.
     RabbitMq,
 }
 
 impl Purpose {
-    /// True if this purpose also needs the packages of `other`.
+    /// True if a task of the kind `self` also needs the system packages that are listed for `other`.
     fn includes(self, other: Purpose) -> bool {
         match other {
             Purpose::Trial => true,
@@ -84,7 +86,7 @@ enum Installer {
     Sudo,
     /// The user has to run the install command.
     Person,
-    /// Not a Debian system, so the package names are unknown.
+    /// The machine has no `apt-get`, so the Debian package names do not apply.
     NoApt,
 }
 
@@ -163,8 +165,9 @@ fn apt_commands(installer: Installer, packages: &[&str]) -> Vec<String> {
     vec![format!("{prefix}apt-get update"), install]
 }
 
-/// Wraps an install command so that it starts no service, now or at boot. If the machine already has a [`POLICY`]
-/// script, that script is kept and decides what starts during the installation.
+/// Wraps an install command so that the installed services start neither now nor at boot. If the machine already has a
+/// [`POLICY`] script, the command leaves that script in place. The existing script then decides which services start
+/// during the installation.
 fn without(services: &str, prefix: &str, install: &str) -> String {
     format!(
         "(made=; test -e {POLICY} || made=yes; \

@@ -12,9 +12,9 @@ const REPORT: &str = "simulation.md";
 /// Environment variable that passes the date and commit to the simulation, for its report.
 const LABEL: &str = "CONCLAVE_SIMULATION_LABEL";
 
-/// Builds and runs the simulation. By default it runs many seeds and writes the report. It can instead run one seed
-/// (`--seed`), injected bugs (`--mutations`) or lease expiries (`--expiries`). The arguments are passed to the
-/// simulation, whose usage text explains them.
+/// Builds and runs the simulation. By default, simulates many seeds and writes the report. `--seed` simulates a single
+/// seed, `--mutations` injects bugs, and `--expiries` forces lease expiries. All arguments are passed to the simulation
+/// binary, whose usage text explains them.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let built = cargo.simulation("build").status().context("cannot run cargo")?;
     if !built.success() {

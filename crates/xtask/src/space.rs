@@ -9,12 +9,13 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// Free space above which nothing is deleted: about twice the size of a cold build with all tests.
+/// Free disk space above which no build caches are deleted. A cold build with all tests takes about half this space.
 const ENOUGH_BYTES: u64 = 40 << 30;
 /// Minimum free space. With less, even a mostly cached build may fail.
 const LEAST_BYTES: u64 = 8 << 30;
 
-/// Deletes the incremental caches of these target directories if space is low. Fails if too little space remains.
+/// Deletes the incremental compilation caches of these target directories if disk space is low. Fails if too little
+/// space is free afterwards.
 pub fn make(targets: &[&Path]) -> Result<()> {
     let Some(first) = targets.first() else { return Ok(()) };
     if available_bytes(first)? >= ENOUGH_BYTES {

@@ -1,7 +1,7 @@
 //! Counts passed, failed and skipped tests from the output of test executables.
 //!
-//! Rust's test harness cannot skip a test at run time. A test that skips itself therefore passes and prints a
-//! `skipped:` line, and is counted here only as skipped.
+//! Rust's test harness cannot skip a test at run time. A test that cannot run therefore prints a `skipped:` line and
+//! passes. This module counts such a test as skipped and not as passed.
 
 use std::fmt;
 use std::ops::AddAssign;
@@ -15,7 +15,7 @@ pub struct Tally {
 
 impl Tally {
     pub const ONE_PASSED: Tally = Tally { passed: 1, failed: 0, skipped: 0 };
-    /// A step that should have run but did not counts as one failed test.
+    /// The counts for one failed test. Also used for a step, such as a build, that fails before any test runs.
     pub const ONE_FAILED: Tally = Tally { passed: 0, failed: 1, skipped: 0 };
 
     /// Parses `test result: ok. 3 passed; 0 failed; 0 ignored; …`. Returns `None` for any other line.

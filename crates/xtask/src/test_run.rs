@@ -1,8 +1,8 @@
 //! Runs and counts every test in the workspace, the quick ones first.
 //!
-//! The pure crates come first, because they finish in seconds while RocksDB takes many minutes to build. Everything
-//! else is built once. Each test executable then runs separately, so that a hung one is stopped and reported without
-//! blocking the others.
+//! The crates without I/O (the pure crates) are tested first: their tests finish in seconds, while RocksDB takes many
+//! minutes to build. All other crates are built once. Each test executable then runs separately, so that a hung
+//! executable is stopped and reported without blocking the others.
 
 mod acceptance;
 
@@ -20,9 +20,9 @@ use crate::{clients, layering, packages, released};
 
 /// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that the results are still printed.
 const RUN_LIMIT: Duration = Duration::from_secs(80 * 60);
-/// Time limit for a build. A cold build of everything on two cores takes about half as long.
+/// Time limit for a build. A cold build of the whole workspace on two cores takes about half of this limit.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
-/// Time limit for building and testing the pure crates, which have few dependencies.
+/// Time limit for building and testing the crates without I/O (`layering::PURE`), which have few dependencies.
 const PURE_LIMIT: Duration = Duration::from_secs(10 * 60);
 /// Time limit for one of a crate's test executables.
 const EXECUTABLE_LIMIT: Duration = Duration::from_secs(5 * 60);
@@ -31,8 +31,8 @@ pub const PROCESS_SUITE_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// Time limit for building the simulation, which rebuilds all its dependencies: about 10 minutes cold.
 const SIMULATION_BUILD_LIMIT: Duration = Duration::from_secs(30 * 60);
 const SIMULATION_LIMIT: Duration = Duration::from_secs(15 * 60);
-/// Seeds to simulate, for one minute each. The long simulation runs use these seeds too; separate seeds would not find
-/// more bugs.
+/// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` include these seeds. A separate range for
+/// this test run would not find more bugs.
 const SEEDS: &str = "0..50";
 /// Seeds that run twice to check that the simulation is deterministic.
 const SEEDS_TWICE: &str = "50..70";
@@ -101,8 +101,8 @@ impl Run<'_> {
         self.counted("the pure crates", command, PURE_LIMIT)
     }
 
-    /// Runs the simulation's own tests, then [`SEEDS`], the determinism check and the lease expiry run. It does not
-    /// need RocksDB, so it runs before that is built.
+    /// Runs the simulation's own tests, then [`SEEDS`], the determinism check and the lease expiry run. The simulation
+    /// does not need RocksDB, so this step runs before RocksDB is built.
     fn simulation(&mut self) -> Result<()> {
         let mut command = self.cargo.simulation("test");
         command.arg("--").args(self.filters);
@@ -249,7 +249,7 @@ pub fn suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
 #[derive(Debug, Clone, Copy)]
 pub struct Binaries<'a> {
     pub product: Option<&'a Path>,
-    /// The binary with crash points and injectable bugs.
+    /// The `conclave` binary in which tests can trigger crashes and enable deliberate bugs.
     pub faults: Option<&'a Path>,
 }
 

@@ -1,8 +1,13 @@
-//! Implements the y-protocols awareness protocol: presence and cursor states, keyed by client id and ordered by clock.
+//! Implements the y-protocols awareness protocol: presence and cursor states, keyed by Yjs client id and ordered by
+//! clock.
 //!
-//! A standard editor echoes other clients' states back, as a single-process server expects. Here each editor publishes
-//! only its own clients to the room ([`LocalStates`]). Other clients' states are remembered ([`RemoteStates`]) to filter out the
-//! echo, to answer awareness queries, and to notify the editor when those clients leave.
+//! A standard editor sends the states that it receives from other clients back to the server, because single-process
+//! Yjs servers expect this echo. The gateway publishes only the states of the editor's own Yjs clients to the room
+//! ([`LocalStates`]). The gateway remembers the states of other clients ([`RemoteStates`]) for three purposes:
+//!
+//! - to recognize and drop the echoed states
+//! - to answer awareness queries
+//! - to notify the editor when another client leaves
 
 mod reduce;
 
@@ -20,10 +25,12 @@ pub const MAX_ENTRIES: u64 = 1_024;
 /// The awareness state of a client that has left.
 const GONE: &str = "null";
 
-/// Maximum encoded size of an entry's client id, clock and state length. Also bounds the size of the entry count.
+/// Maximum encoding overhead of one client in an awareness update: the client id, the clock and the length prefix of
+/// the state. The number of clients at the start of the update also fits in this many bytes.
 const MAX_BYTES_AROUND: usize = 24;
-/// Maximum total size of other clients' states that are kept to answer awareness queries. The limit is low because
-/// standard editors never send such queries, and the states are stored separately for each editor.
+/// Maximum total size of other clients' awareness states that the gateway keeps to answer awareness queries. The limit
+/// is low for two reasons: standard editors never send awareness queries, and the gateway stores a separate copy for
+/// each editor.
 const MAX_KEPT_BYTES: usize = 1 << 20;
 
 /// One client's awareness state as JSON, or `null` if the client has left. A higher clock means a newer state.
@@ -39,7 +46,8 @@ impl Entry {
         self.state == GONE
     }
 
-    /// True if this entry supersedes `known`. As in y-protocols, at an equal clock only a removal does.
+    /// True if this entry replaces `known`, the client's stored clock and state. As in y-protocols, a higher clock
+    /// always wins. At an equal clock, the entry wins only if it says that the client has left.
     fn supersedes(&self, known: Option<&(u64, String)>) -> bool {
         known.is_none_or(|(clock, state)| {
             self.clock > *clock || (self.clock == *clock && self.has_gone() && state != GONE)
@@ -80,7 +88,8 @@ fn encode_all(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
 /// The awareness states of other clients, and the session (`source`) that published each of them.
 #[derive(Debug, Default)]
 pub struct RemoteStates {
-    /// Clock and state of each client. The state is empty if keeping it would exceed `MAX_KEPT_BYTES`.
+    /// Awareness clock and JSON state of each Yjs client. An empty string replaces a state that would push the total
+    /// size over `MAX_KEPT_BYTES`.
     clients: BTreeMap<u64, (u64, String)>,
     /// Total size of the stored states.
     kept_bytes: usize,
@@ -90,10 +99,10 @@ pub struct RemoteStates {
 
 impl RemoteStates {
     /// Applies the newest awareness payload of the session `source`. An empty payload means that the session has left.
-    /// Returns the update for the editor, if any.
+    /// Returns an awareness update that tells the editor what changed, or `None` if nothing changed.
     pub fn hear(&mut self, source: u64, payload: &[u8]) -> Option<Vec<u8>> {
-        // Ignore a payload that is not in the y-protocols format. It comes from another kind of client, and editors
-        // cannot display it.
+        // Ignore a payload that is not in the y-protocols format. Such a payload comes from a client that is not a Yjs
+        // editor, and editors cannot display it.
         let entries = if payload.is_empty() { Vec::new() } else { decode(payload).ok()? };
         let shows: Vec<u64> = entries.iter().map(|entry| entry.client).collect();
         let before = match shows.is_empty() {
@@ -102,16 +111,16 @@ impl RemoteStates {
         };
         let mut news = BTreeMap::new();
         for client in before.unwrap_or_default().into_iter().filter(|client| !shows.contains(client)) {
-            // Keep the client if another session publishes it too. That happens if its editor reconnected before the
-            // old socket closed.
+            // Do not remove a Yjs client whose awareness state another session also publishes. Two sessions publish the
+            // same client when an editor reconnects before its old socket has closed.
             if self.sources.values().any(|shown| shown.contains(&client)) {
                 continue;
             }
             let known = self.clients.remove(&client);
             self.kept_bytes -= known.as_ref().map_or(0, |(_, state)| state.len());
             if let Some((clock, _)) = known.filter(|(_, state)| state != GONE) {
-                // Announce the removal with the next clock. At the maximum, the clock stays the same, which works
-                // because editors also accept a removal at an equal clock.
+                // Tell the editor that the client has left, using the next awareness clock. A clock at `MAX_NUMBER` is
+                // not incremented; editors also accept a removal with an unchanged clock.
                 news.insert(client, ((clock + 1).min(MAX_NUMBER), GONE.to_owned()));
             }
         }
@@ -144,26 +153,27 @@ impl RemoteStates {
 #[derive(Debug, Default)]
 pub struct LocalStates {
     clients: BTreeMap<u64, (u64, String)>,
-    /// `Some` while an update to the room is in flight, and `Some(true)` if a newer state is waiting.
+    /// `Some` while the room has not replied to the last awareness update. `Some(true)` if the editor's awareness state
+    /// has changed since that update was sent.
     telling: Option<bool>,
     reduction: Reduction,
 }
 
-/// Tracks if the editor must be notified that its oversized state was reduced.
+/// Tracks whether the editor has been told that the gateway shrank its oversized awareness state.
 #[derive(Debug, Default)]
 enum Reduction {
     #[default]
     Never,
-    /// The reduced state, not yet sent to the editor.
+    /// Holds the shrunken awareness state, which has not been sent to the editor yet.
     Untold(Vec<u8>),
-    /// The reduced state was sent to the editor, and is not sent again. An application may respond by republishing the
-    /// full state, so repeating it could loop forever.
+    /// The shrunken awareness state was sent to the editor, and is never sent again. An application may react by
+    /// publishing its full state again, and answering each time would loop forever.
     Told,
 }
 
 impl LocalStates {
-    /// Applies an awareness update from the editor, ignoring echoes of other clients. Returns true if the room must be
-    /// updated.
+    /// Applies an awareness update from the editor. Ignores states of other clients that the editor merely sends back.
+    /// Returns true if the editor's own states must be published to the room again.
     pub fn take(&mut self, update: &[u8], heard: &RemoteStates) -> Result<bool, MessageError> {
         let mut changed = false;
         for entry in decode(update)? {
@@ -172,7 +182,7 @@ impl LocalStates {
             if !own && (entry.has_gone() || !entry.supersedes(heard.clients.get(&entry.client))) {
                 continue;
             }
-            // A state resent with the same clock still counts as a heartbeat.
+            // Accept an unchanged awareness clock too, so that a resent state is published again as a heartbeat.
             if known.is_none_or(|(clock, _)| entry.clock >= *clock) {
                 if !own && self.clients.len() as u64 >= MAX_ENTRIES {
                     return Err(MessageError::Entries(MAX_ENTRIES + 1));
@@ -187,8 +197,9 @@ impl LocalStates {
         Ok(changed)
     }
 
-    /// Returns the awareness update that replaces the editor's oversized state with the reduced one, at most once. The
-    /// update has a newer clock, so the editor uses it until the application sets a new state.
+    /// Returns an awareness update that makes the editor replace its oversized state with the shrunken state. Returns
+    /// `Some` at most once per editor. The update has a newer awareness clock, so the editor keeps the shrunken state
+    /// until the application sets a new state.
     pub fn take_reduced(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
@@ -197,15 +208,16 @@ impl LocalStates {
         }
     }
 
-    /// Reduces the largest states if the total exceeds the room's awareness size limit.
+    /// Removes the largest values from oversized awareness states, if the editor's states together exceed
+    /// `MAX_AWARENESS_BYTES`.
     fn fit(&mut self) {
         let bytes = |(_, state): &(u64, String)| state.len() + MAX_BYTES_AROUND;
         let total = MAX_BYTES_AROUND + self.clients.values().map(bytes).sum::<usize>();
         if total <= MAX_AWARENESS_BYTES {
             return;
         }
-        // Divide the size limit evenly among the clients. Even with the maximum of 1,024 clients, each state gets 39
-        // bytes.
+        // Give each Yjs client an equal share of the size limit. Even with the maximum of 1,024 clients, each client's
+        // state may take 39 bytes.
         let share = (MAX_AWARENESS_BYTES - MAX_BYTES_AROUND) / self.clients.len() - MAX_BYTES_AROUND;
         let mut reduced = Vec::new();
         for (client, (clock, state)) in &mut self.clients {
@@ -219,8 +231,8 @@ impl LocalStates {
         }
     }
 
-    /// Returns the payload to send to the room. If a send is in flight, returns `None` and notes that a newer state is
-    /// waiting.
+    /// Returns the awareness payload to send to the room. If the room has not yet replied to the previous payload,
+    /// returns `None` and remembers to send the newest state after the reply.
     pub fn tell(&mut self) -> Option<Vec<u8>> {
         if let Some(newer) = &mut self.telling {
             *newer = true;

@@ -23,8 +23,8 @@ impl Close {
     pub const NOT_FOUND: u16 = 4404;
     /// The editor did not send a valid token in time.
     pub const SILENT: u16 = 4408;
-    /// A message exceeds a size limit. The standard code 1009 is avoided, because y-websocket would then resend the
-    /// message forever.
+    /// A message exceeds a size limit. The gateway avoids the standard code 1009, because after 1009 y-websocket would
+    /// reconnect and resend the same message forever.
     pub const TOO_LARGE: u16 = 4413;
     /// Hocuspocus's "reset connection" code, which makes the provider reconnect.
     pub const RESET: u16 = 4205;
@@ -35,7 +35,8 @@ impl Close {
     /// A temporary failure. The editor should retry later.
     pub const TRY_AGAIN: u16 = 1013;
 
-    /// Maximum length of a reason. A WebSocket control frame holds 125 bytes, two of which are the code.
+    /// Maximum length of a close reason. A WebSocket control frame holds 125 bytes, and the close code takes two of
+    /// them.
     const MAX_REASON_BYTES: usize = 123;
 
     pub fn new(code: u16, reason: impl Into<String>) -> Close {

@@ -9,25 +9,27 @@
 //!   update ─────────────────────► PushUpdate ──────────────────►  persisted, then broadcast
 //! ```
 //!
-//! Updates that the editor sends before it answers our step 1 are ignored: its answer repeats them, and may contain
-//! their dependencies. Likewise, when the room rejects an update for missing dependencies (`NEED_SYNC`), the editor
-//! gets a new step 1. An editor keeps its unsaved changes and resends them when it reconnects.
+//! The gateway ignores an editor's updates until the editor answers the gateway's sync step 1. The ignored updates are
+//! not lost: the editor's sync step 2 repeats them, together with any changes that they depend on. When the room
+//! rejects an update for missing dependencies (`NEED_SYNC`), the gateway sends the editor a new sync step 1. An editor
+//! keeps its unsaved changes and resends them when it reconnects.
 //!
-//! Each part of an editor's update is checked separately ([`accept`](mod@conclave_document::accept)):
+//! The gateway checks each part of an editor's update separately ([`accept`](mod@conclave_document::accept)):
 //!
-//! - A part that can never be stored, such as an oversized picture, is left out. The editor is notified once, and gets
-//!   a deletion that makes its document match the room's.
-//! - A part that depends on changes which the editor itself is missing is deferred. The editor gets a new step 1 once
-//!   other clients have delivered those changes.
-//! - A part that the room rejects because the document is full may fit later. The editor gets a new step 1 after it
-//!   deletes something ([`refusal`]).
-//! - A value that is too large only for older hosts stays in the editor, with all later changes, until the hosts are
-//!   upgraded.
+//! - The gateway omits a part that can never be stored, such as an oversized picture. The gateway notifies the editor
+//!   once, and sends an update that deletes the omitted part from the editor's copy too.
+//! - A part cannot be saved yet if it depends on changes that neither the editor nor the room has. Once other clients
+//!   have delivered the missing changes, the gateway sends the editor a new sync step 1.
+//! - A part that the room rejects because the document is full may fit later. After the user deletes some content, the
+//!   gateway sends the editor a new sync step 1 ([`refusal`]).
+//! - During a cluster upgrade, a value may exceed the lower size limit of the older hosts. The value and all later
+//!   changes stay unsaved in the editor until the hosts are upgraded.
 //!
-//! A provider considers itself synced when it receives our step 2. The missing updates are therefore sent before an
-//! empty step 2, in messages small enough for a slow connection ([`news`]).
+//! An editor considers itself synced as soon as it receives the gateway's sync step 2. The gateway therefore first
+//! sends the missing updates as ordinary update messages, and then an empty step 2. Each update message is small enough
+//! to arrive in time over a slow connection ([`news`]).
 //!
-//! Updates that arrive together are batched in both directions: one push to the room, or one message to the editor.
+//! Updates that arrive together are merged into one push to the room, or into one message to the editor.
 
 mod news;
 mod pushes;
@@ -55,21 +57,23 @@ use news::OutgoingUpdates;
 use pushes::{Origin, Pushes};
 use refusal::Refusal;
 
-/// Numbers of the session's two subscriptions: to the document, and to the room messages that carry Hocuspocus
-/// stateless messages.
+/// Ids of the session's two subscriptions. `DOCUMENT` follows the document. `STATELESS` follows the ephemeral room
+/// messages that carry Hocuspocus stateless (application-defined) messages.
 const DOCUMENT: u64 = 1;
 const STATELESS: u64 = 2;
 
-/// A Hocuspocus stateless (application-defined) message travels as an ephemeral room message. These constants are the
-/// type of that room message and the name of its header that identifies the document.
+/// The gateway forwards a Hocuspocus stateless (application-defined) message as an ephemeral room message.
+/// `STATELESS_TYPE` is the type of the room message. `STATELESS_DOCUMENT` is the key of the message header that names
+/// the document.
 const STATELESS_TYPE: &str = "hocuspocus.stateless";
 const STATELESS_DOCUMENT: &str = "document";
 
-/// Maximum size of a merged update. Each client takes at least two bytes, so an update of this size cannot exceed the
-/// limit on clients per update.
+/// Maximum size of an update that is merged from smaller updates. Each Yjs client takes at least two bytes in an
+/// update, so a merged update cannot have more than `MAX_UPDATE_CLIENTS` clients.
 const MAX_GATHERED_BYTES: usize = 2 * MAX_UPDATE_CLIENTS;
-/// Maximum number of times in a row that the editor is sent sync step 1 without supplying the missing updates. Normally
-/// one request is enough, or two after a rejected update.
+/// Maximum number of consecutive sync step 1 messages that the gateway sends without getting the missing updates.
+/// Beyond this number, the gateway closes the document. Normally one sync step 1 is enough, or two after a rejected
+/// update.
 const MAX_SYNC_REQUESTS: u32 = 8;
 
 /// The document to open, and the editor's protocol and permissions.
@@ -104,7 +108,7 @@ enum Phase {
     Live,
 }
 
-/// The purpose of a pending request other than a push.
+/// The kinds of request, other than `PushUpdate`, for which the gateway awaits the room's reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Asked {
     Document,
@@ -123,19 +127,23 @@ pub struct Editor {
     sequence: u64,
     asked: HashMap<u64, Asked>,
     pushes: Pushes,
-    /// `Some` while waiting for the editor's sync step 2. Holds the number of editor messages that will be confirmed as
-    /// saved once that step 2 is stored.
+    /// `Some` while the gateway waits for the editor's sync step 2. The number counts the editor messages that the
+    /// gateway will confirm as saved once that step 2 is stored.
     awaited: Option<u64>,
     times_asked: u32,
-    /// Set after the room rejected an update with a non-retryable error. Dependent updates are rejected too.
+    /// `Some` after an update was rejected with a non-retryable error. Later updates that depend on the rejected update
+    /// get the same rejection reason.
     refused: Option<Refusal>,
-    /// The last rejection reason sent to the editor, so that it is not repeated on each keystroke.
+    /// The last rejection reason that was sent to the editor. The gateway remembers the reason to avoid repeating it on
+    /// each keystroke.
     told: Option<String>,
-    /// The clocks that the room is known to have, once the document is open.
+    /// The Yjs clocks up to which the room is known to have stored the document's updates. Empty until the document is
+    /// open.
     room: Clocks,
-    /// Missing dependencies of the editor's last step 2.
+    /// The Yjs clocks that the editor's last sync step 2 depends on and that the room does not have yet.
     missing: Vec<RequiredClock>,
-    /// Maximum update size, as reported by the host. Lower while some hosts run an older version.
+    /// Maximum update size, as reported by the host. The host reports a lower limit while some hosts still run an older
+    /// version.
     max_update_bytes: usize,
     news: OutgoingUpdates,
     heard: RemoteStates,
@@ -143,7 +151,8 @@ pub struct Editor {
 }
 
 impl Editor {
-    /// Opens a session in the room. The document is subscribed to once the editor sends its state vector.
+    /// Opens a session in the room. The gateway subscribes to the document later, when the editor sends its state
+    /// vector.
     pub fn open(options: EditorOptions, out: &mut Outputs) -> Editor {
         let hello = Hello { room: options.room.clone(), ..Default::default() };
         out.to_room.push(ClientFrame { body: Some(Request::Hello(hello)), ..Default::default() });
@@ -173,13 +182,14 @@ impl Editor {
         editor
     }
 
-    /// True if more editor messages can be accepted. If false, call `settle` and, if needed, wait for the room's
-    /// replies.
+    /// True if the caller may pass in more messages from the editor. If false, call `settle`. If the result is still
+    /// false, wait for the room's replies.
     pub fn is_ready(&self) -> bool {
         self.pushes.is_ready()
     }
 
-    /// Handles a message from the editor. Some output is deferred until [`settle`](Self::settle).
+    /// Handles a message from the editor. Document updates for the room may stay buffered until
+    /// [`settle`](Self::settle) is called.
     pub fn hear(&mut self, message: Message<'_>, out: &mut Outputs) {
         if !matches!(message, Message::Update(_)) {
             self.push_buffered_updates(out);
@@ -204,12 +214,13 @@ impl Editor {
             },
             Message::QueryAwareness => out.to_editor.push(self.options.dialect.awareness(&self.heard.all())),
             Message::Stateless(payload) => self.say(payload, out),
-            // The socket layer handles these messages.
+            // The gateway's WebSocket handler deals with tokens, closes, pings and pongs itself.
             Message::Token(_) | Message::Close | Message::Ping | Message::Pong => {}
         }
     }
 
-    /// Handles a frame from the session. Some output is deferred until [`settle`](Self::settle).
+    /// Handles a frame that the room sent on the session. Document updates for the editor may stay buffered until
+    /// [`settle`](Self::settle) is called.
     pub fn take(&mut self, frame: ServerFrame, out: &mut Outputs) {
         let Some(body) = frame.body else { return };
         if frame.reply_to != 0 {
@@ -231,8 +242,8 @@ impl Editor {
         }
     }
 
-    /// Restores the full update size limit. Call it once all hosts are upgraded, because the session's host may not
-    /// have reported the higher limit itself.
+    /// Raises the maximum update size to `MAX_UPDATE_BYTES`. Call this method once all hosts are upgraded. A session
+    /// that began during the upgrade may have been told only the old, lower limit.
     pub fn set_upgraded(&mut self) {
         self.max_update_bytes = MAX_UPDATE_BYTES;
     }
@@ -250,14 +261,14 @@ impl Editor {
         }
     }
 
-    /// True if the updates queued for the editor are so large that [`settle`](Self::settle) may take a tenth of a
-    /// second.
+    /// True if an update queued for the editor is very large. Splitting that update can block [`settle`](Self::settle)
+    /// for a tenth of a second.
     pub fn has_large_outgoing_update(&self) -> bool {
         self.news.is_large()
     }
 
-    /// Flushes the batched updates in both directions, and sends an acknowledgement if one is due. Call it after each
-    /// batch of input.
+    /// Sends the buffered updates to the room and to the editor. If many of the room's replies are unacknowledged, also
+    /// sends an acknowledgement frame. Call this method after each batch of input.
     pub fn settle(&mut self, out: &mut Outputs) {
         self.push_buffered_updates(out);
         self.send_updates(out);
@@ -268,8 +279,8 @@ impl Editor {
     }
 
     fn handle_sync_step_1(&mut self, vector: &[u8], out: &mut Outputs) {
-        // A Hocuspocus provider counts its own sync step 1 as an unsaved change. Count it here too, so that it is
-        // confirmed once the editor's sync step 2 is durable.
+        // A Hocuspocus provider counts its own sync step 1 as an unsaved change and expects a confirmation for it. Add
+        // the step 1 to the messages that the gateway confirms once the editor's sync step 2 is stored.
         *self.awaited.get_or_insert(0) += 1;
         match self.phase {
             Phase::Begun => {
@@ -283,7 +294,8 @@ impl Editor {
                 self.subscribe(DOCUMENT, Asked::Document, subscribe, out);
             }
             Phase::Opening => {}
-            // The editor has already received all updates, so answer its sync step 1 with an empty step 2.
+            // The editor repeats its sync step 1 although it already receives every update. The editor lacks nothing,
+            // so answer with an empty sync step 2.
             Phase::Live => {
                 out.to_editor.push(self.options.dialect.sync_step_2(&EMPTY_UPDATE));
                 self.times_asked = 0;
@@ -303,10 +315,10 @@ impl Editor {
         out.to_editor.push(self.options.dialect.sync_step_1(&encode_state_vector(&self.room)));
     }
 
-    /// Requests the rejected updates again if a retry is due.
+    /// Asks the editor to resend its rejected updates, if a retry may now succeed and the rate limit allows one.
     fn retry_refused(&mut self, out: &mut Outputs) {
-        // Do not send another sync step 1 while one is unanswered. The editor's answer to it will include the rejected
-        // updates anyway.
+        // Do not send another sync step 1 while the editor has not answered the previous step 1. The editor's pending
+        // sync step 2 will include the rejected updates anyway.
         if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_retry_if_due) {
             self.times_asked = 0;
             self.ask(out);
@@ -335,8 +347,8 @@ impl Editor {
                     close(&status, out);
                 }
             }
-            // Ignore the reply to the subscription for Hocuspocus stateless messages. If it was denied, the editor
-            // simply does not receive them.
+            // Ignore the reply to the subscription for Hocuspocus stateless messages. If the room denied the
+            // subscription, the editor keeps working and receives no stateless messages.
             Some(Asked::Listening) => {}
             Some(Asked::Awareness) => {
                 self.deny(refusal, out);
@@ -352,7 +364,8 @@ impl Editor {
         match event.kind {
             Some(Kind::DocumentUpdate(update)) => self.news.take(update),
             Some(Kind::DocumentAwareness(awareness)) => {
-                // Send pending updates first, because a cursor may refer to their text.
+                // Send the queued document updates before the awareness update, because a cursor may point into text
+                // that those updates insert.
                 self.send_updates(out);
                 let news = self.heard.hear(awareness.source, &awareness.payload);
                 out.to_editor.extend(news.map(|news| self.options.dialect.awareness(&news)));
@@ -379,7 +392,7 @@ impl Editor {
         }
     }
 
-    /// Requests the deferred updates again once other clients have filled a clock gap that they depend on.
+    /// Asks the editor to sync again once the room has received changes that the editor's unsaved updates depend on.
     fn request_deferred_updates(&mut self, out: &mut Outputs) {
         let is_missing =
             |required: &RequiredClock| self.room.get(&required.client).is_none_or(|clock| *clock < required.clock);
@@ -392,16 +405,16 @@ impl Editor {
 
     fn handle_live_frame(&mut self, live: Live, out: &mut Outputs) {
         self.send_updates(out);
-        // Never lower a known clock. The state vector in this `Live` frame may be older than updates that the room has
-        // already confirmed.
+        // Never lower a Yjs clock in `self.room`. The state vector in this `Live` frame may be older than updates that
+        // the room has already confirmed.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
             let known = self.room.entry(client).or_default();
             *known = clock.max(*known);
         }
         match self.phase {
             Phase::Live => {
-                // A second `Live` frame means that the session has moved to a new leader. That leader has no awareness
-                // states, so publish this editor's state again.
+                // A second `Live` frame means that the session has moved to a new leader. Awareness states live only in
+                // the old leader's memory, so publish this editor's state again.
                 if !self.shown.payload().is_empty() {
                     self.show(out);
                 }

@@ -37,7 +37,8 @@ mod auth {
 /// The only auth message of y-protocols.
 const Y_AUTH_DENIED: u64 = 0;
 
-/// The Hocuspocus ping for a whole socket. It has no document name prefix.
+/// The Hocuspocus ping for a whole socket. Unlike other Hocuspocus messages, the ping does not start with a document
+/// name.
 pub const PING: u8 = kind::PING as u8;
 /// Answers [`PING`].
 pub const PONG: u8 = kind::PONG as u8;
@@ -80,7 +81,8 @@ pub enum Message<'a> {
     /// The updates that the server is missing, in reply to the server's step 1.
     SyncStep2(&'a [u8]),
     Update(&'a [u8]),
-    /// An awareness update with the editor's own state and, possibly, echoed states of other clients.
+    /// An awareness update with the editor's own state. The update may also repeat states that the editor received from
+    /// other clients.
     Awareness(&'a [u8]),
     QueryAwareness,
     /// Hocuspocus: the token to open the document with.
@@ -99,7 +101,8 @@ impl<'a> Message<'a> {
         Self::read_message_body(&mut Reader::new(bytes))
     }
 
-    /// Reads one message of Hocuspocus, and the name before it. A ping or pong of the connection has no name.
+    /// Decodes one Hocuspocus message and the document name that precedes it. A ping or pong applies to the whole
+    /// socket and has no document name.
     pub fn read_named(bytes: &'a [u8]) -> Result<(&'a str, Message<'a>), MessageError> {
         match bytes {
             [only] if u64::from(*only) == kind::PING => return Ok(("", Message::Ping)),
@@ -110,7 +113,8 @@ impl<'a> Message<'a> {
         Ok((reader.text()?, Self::read_message_body(&mut reader)?))
     }
 
-    // Trailing bytes are ignored, as editors do, because later protocol versions may append fields.
+    // Ignore trailing bytes, because later protocol versions may append fields. Standard editors ignore trailing bytes
+    // too.
     fn read_message_body(reader: &mut Reader<'a>) -> Result<Message<'a>, MessageError> {
         Ok(match reader.number()? {
             kind::SYNC => match reader.number()? {
@@ -167,7 +171,8 @@ impl Dialect {
     }
 
     /// Encodes a rejection that leaves the document open. Returns `None` for Hocuspocus, which has no suitable message.
-    /// Its only message with a reason is [`denied`](Self::denied), and that makes applications log their users out.
+    /// Hocuspocus could carry the reason in [`denied`](Self::denied), but applications log their users out on that
+    /// message.
     pub fn refused(&self, reason: &str) -> Option<Vec<u8>> {
         matches!(self, Dialect::YWebsocket).then(|| self.denied(reason))
     }
@@ -193,10 +198,11 @@ impl Dialect {
         Some(bytes)
     }
 
-    /// Encodes the Hocuspocus message that reports one step 2 or update as durable or as rejected.
+    /// Encodes the Hocuspocus message that tells the editor whether one of its updates (or its sync step 2) was stored
+    /// or rejected.
     pub fn sync_status(&self, durable: bool) -> Option<Vec<u8>> {
         let mut bytes = self.begin_hocuspocus_message(kind::SYNC_STATUS)?;
-        // The status is a lib0 signed varint, in which 0 and 1 encode as themselves.
+        // Hocuspocus reads the status as a lib0 signed varint. The values 0 and 1 each encode as that single byte.
         bytes.push(u8::from(durable));
         Some(bytes)
     }
@@ -236,7 +242,7 @@ impl Dialect {
         bytes
     }
 
-    /// Starts a message of a Hocuspocus-only kind. Returns `None` for y-websocket.
+    /// Starts encoding a message that exists only in Hocuspocus. Returns `None` for y-websocket.
     fn begin_hocuspocus_message(&self, kind: u64) -> Option<Vec<u8>> {
         matches!(self, Dialect::Hocuspocus { .. }).then(|| self.begin(kind, 0))
     }

@@ -1,16 +1,16 @@
-//! Handles the differences between releases of `@hocuspocus/provider`.
+//! Handles the differences between releases of `@hocuspocus/provider`, the Hocuspocus client library.
 //!
-//! The server cannot distinguish releases 2 and 3, so both get only the messages that release 2 understands. Sources:
-//! `HocuspocusProviderWebsocket.ts`, `HocuspocusProvider.ts` and `MessageReceiver.ts` of 2.15.3, 3.4.4, 4.0.0 and
-//! 4.8.0.
+//! The gateway cannot distinguish releases 2 and 3, so it sends both only the messages that release 2 understands. The
+//! behavior described here was read from `HocuspocusProviderWebsocket.ts`, `HocuspocusProvider.ts` and
+//! `MessageReceiver.ts` in versions 2.15.3, 3.4.4, 4.0.0 and 4.8.0.
 
 use crate::message::PING;
 use crate::{Close, Dialect};
 
-/// Release of the provider at the other end of a socket.
+/// Release of the Hocuspocus client library (the provider) at the other end of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Provider {
-    /// Release 2 or 3, which send no version, or a provider that has not sent a token yet.
+    /// Release 2 or 3; neither sends its version. Also assumed for a provider that has not sent its token message yet.
     #[default]
     Unversioned,
     /// Release 4 or later.
@@ -18,17 +18,19 @@ pub enum Provider {
 }
 
 impl Provider {
-    /// Returns the release of a provider that sent this version with its token.
+    /// Classifies a Hocuspocus provider by the `version` in its token message.
     pub fn of(version: Option<&str>) -> Provider {
         if version.is_some() { Provider::Versioned } else { Provider::Unversioned }
     }
 
-    /// Returns the message that keeps a quiet socket open. Every release reconnects after 30 seconds without a message.
+    /// Returns the message that keeps an idle socket open. Every release of the Hocuspocus provider reconnects after 30
+    /// seconds without a message.
     pub fn keep_alive(self) -> Vec<u8> {
         match self {
             Provider::Versioned => vec![PING],
-            // Releases 2 and 3 throw an exception on a ping. They ignore messages for documents that are not open, so
-            // send one for the empty name, which no document has.
+            // Releases 2 and 3 of the Hocuspocus provider throw an exception on a ping. Both releases ignore messages
+            // for documents that are not open. Send an empty awareness update for the document name "", which no
+            // document has.
             Provider::Unversioned => Dialect::Hocuspocus { name: String::new() }.awareness(&[0]),
         }
     }
@@ -37,7 +39,8 @@ impl Provider {
     pub fn close_document(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
         let denied = || document.denied(&close.reason);
         match self {
-            // Release 2 throws an exception on `CLOSE`.
+            // Release 2 of the Hocuspocus provider throws an exception on a `CLOSE` message, so send only "permission
+            // denied".
             Provider::Unversioned => vec![denied()],
             Provider::Versioned => {
                 let is_denied = close.code == Close::FORBIDDEN;
@@ -46,10 +49,12 @@ impl Provider {
         }
     }
 
-    /// Adjusts a socket's close code so that the provider reconnects, and thereby fetches a new token.
+    /// Replaces a close code after which the Hocuspocus provider would never reconnect. The provider must reconnect to
+    /// fetch a new token.
     pub fn close_socket(self, close: Close) -> Close {
         match (self, close.code) {
-            // Release 2 never reconnects after these codes.
+            // Release 2 of the Hocuspocus provider never reconnects after the codes 4401 and 4403, so send `RESET`
+            // instead.
             (Provider::Unversioned, Close::UNAUTHENTICATED | Close::FORBIDDEN) => Close { code: Close::RESET, ..close },
             _ => close,
         }

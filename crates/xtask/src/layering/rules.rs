@@ -3,11 +3,11 @@
 /// Crates without async runtime, gRPC, database, clock or randomness.
 pub const PURE: [&str; 3] = ["conclave-types", "conclave-room", "conclave-placement"];
 
-/// Libraries that pure crates must not depend on, even indirectly.
+/// Libraries that the crates in `PURE` must not depend on, even indirectly.
 pub const FORBIDDEN_IN_PURE: [&str; 9] =
     ["tokio", "futures-executor", "tonic", "prost", "hyper", "openraft", "librocksdb-sys", "getrandom", "chrono"];
 
-/// The RocksDB C++ library, which pure and simulated crates must not link.
+/// The crate that builds the RocksDB C++ library. The crates in `PURE` and `SIMULATED` must not link it.
 pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
@@ -40,8 +40,8 @@ pub const SIMULATED: [&str; 22] = [
 /// The crate of the room state machine. The crate that encodes log entries depends on it.
 pub const STATE_MACHINE: &str = "conclave-room";
 
-/// Crates that must link neither the state machine nor the encoding of log entries, so that changes to those do not
-/// rebuild them.
+/// Crates that must link neither the state machine nor the encoding of log entries. A change to the state machine or
+/// the log encoding then does not rebuild these crates.
 pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gateway"];
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
@@ -144,7 +144,8 @@ pub const UNSHIPPED: [&str; 7] = [
     "conclave-bench-compare",
 ];
 
-/// Libraries that only the listed crates may depend on directly, so that an upgrade stays local.
+/// Third-party libraries, each with the only crates that may depend on it directly. Upgrading a library then changes
+/// only those crates.
 pub const OWNED: [(&str, &[&str]); 22] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
@@ -152,7 +153,7 @@ pub const OWNED: [(&str, &[&str]); 22] = [
     ("openraft-rt", &["conclave-raft"]),
     ("openraft-rt-tokio", &["conclave-raft"]),
     ("hashring", &["conclave-placement"]),
-    // The process-level suites forge tokens by hand, independently of `conclave-auth`.
+    // The test suites need `jsonwebtoken` to forge tokens without using `conclave-auth`.
     ("jsonwebtoken", &["conclave-auth", "conclave-tests"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::Source;
 
-/// A doc comment should begin with a verb or a noun instead of one of these.
+/// Words that should not open a doc comment. A doc comment should begin with a verb or a noun.
 const QUESTION_WORDS: [&str; 6] = ["What", "Who", "Where", "How", "Of", "As"];
 
 /// Jargon that this project once used. Each row has the forms of one such word, and the standard term to use instead.
@@ -29,7 +29,7 @@ const HOUSE_WORDS: [(&[&str], &str); 17] = [
     (&["fate", "fates"], "action"),
 ];
 
-/// Returns the two hints, one line each.
+/// Returns two lines of statistics: one on doc comments that open with a question word, and one on project jargon.
 pub fn hints(sources: &[Source]) -> [String; 2] {
     [question_word_hint(sources), jargon_hint(sources)]
 }

@@ -10,8 +10,8 @@ use super::{Source, sources};
 
 const SENTENCES: usize = 75;
 const NAMES: usize = 25;
-/// Minimum number of words in a sampled sentence. Shorter sentences, like one-word names, are almost always clear and
-/// would make the result look better than it is.
+/// Minimum number of words in a sampled sentence. Shorter sentences are almost always clear, so including them would
+/// make the repository's prose look clearer than it is.
 const MIN_SENTENCE_WORDS: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +72,8 @@ fn draw(items: impl Iterator<Item = Item>, count: usize, mut seed: u64) -> Vec<I
     let mut seen = BTreeSet::new();
     let mut items: Vec<Item> = items.filter(|item| seen.insert(item.text.clone())).collect();
     let mut take = |_| {
-        // A linear congruential generator with Knuth's constants; only its high bits are good.
+        // Advance a linear congruential random number generator with Knuth's constants. Only the high bits of its
+        // output are random enough to use.
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let index = ((seed >> 33) as usize).checked_rem(items.len())?;
         Some(items.swap_remove(index))

@@ -1,11 +1,12 @@
 //! Shrinks awareness states that exceed the room's size limit.
 //!
-//! A state is an application-defined object: usually a user's name, colour and selection, sometimes a picture. The
-//! largest values are removed until the rest fits, so other users still see the user's presence and cursor.
+//! An awareness state is a JSON object that the application defines. The object usually has a user's name, colour and
+//! selection, and sometimes a picture. The gateway removes the largest values until the rest fits, so other users still
+//! see the user's presence and cursor.
 
 use serde_json::Value;
 
-/// The minimal state, which only shows that the client is present.
+/// The smallest awareness state: an empty object, which only shows that the client is present.
 const PRESENT: &str = "{}";
 
 /// Removes the state's largest values until it fits in `max` bytes. `max` must be at least 2.
@@ -14,7 +15,8 @@ pub fn reduce(state: &str, max: usize) -> String {
     reduced.filter(|reduced| reduced.len() <= max).unwrap_or_else(|| PRESENT.to_owned())
 }
 
-/// Removes the largest values. Fields of nested objects are removed individually, and an array is removed as a whole.
+/// Removes the largest values until the state fits in `max` bytes. Fields of nested objects are removed individually,
+/// and an array is removed as a whole.
 fn without_largest(mut state: Value, max: usize) -> Value {
     let mut sizes = Vec::new();
     measure(&state, &mut sizes);

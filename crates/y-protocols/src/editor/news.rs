@@ -7,10 +7,11 @@ use conclave_types::limits::UPDATE_PART_BYTES;
 
 use super::MAX_GATHERED_BYTES;
 
-/// Maximum size of a message to the editor, if the update can be split. A provider that gets no complete message for 30
-/// seconds reconnects and starts over, so one huge message would never arrive over a slow connection.
+/// Maximum size of a message to the editor, if the update can be split. An editor reconnects and restarts its sync if
+/// it gets no complete message for 30 seconds. Over a slow connection, one huge message would therefore never arrive.
 const PIECE_BYTES: usize = 256 << 10;
-/// Maximum size of the sent updates that are kept until the editor's step 2 arrives.
+/// Maximum total size of the copies of sent updates. The gateway keeps the copies until the editor's sync step 2
+/// arrives.
 const MAX_KEPT_BYTES: usize = 2 << 20;
 
 /// Buffer for the updates to send to the editor. See the module documentation.
@@ -19,11 +20,13 @@ pub struct OutgoingUpdates {
     /// The parts received so far of an incomplete update.
     parts: Vec<u8>,
     waiting: Vec<Bytes>,
-    /// Updates sent to the editor before its step 2. `None` after step 2, or if they exceed `MAX_KEPT_BYTES`.
+    /// Copies of the updates that were sent to the editor before the editor's sync step 2. `None` after that step 2 has
+    /// arrived, or if the copies exceed `MAX_KEPT_BYTES`.
     kept: Option<Kept>,
 }
 
-/// Updates that were sent to the editor. They are kept to detect a sync step 2 that only repeats their deletions.
+/// Copies of the updates that were sent to the editor. The gateway uses the copies to recognize a sync step 2 that
+/// contains only deletions that the room already has.
 #[derive(Debug, Default)]
 pub struct Kept {
     updates: Vec<Bytes>,
@@ -50,7 +53,7 @@ impl OutgoingUpdates {
         }
     }
 
-    /// True if a queued update is so large that splitting it takes long.
+    /// True if a queued update exceeds `UPDATE_PART_BYTES`. Splitting an update of that size takes noticeable CPU time.
     pub fn is_large(&self) -> bool {
         self.waiting.iter().any(|update| update.len() > UPDATE_PART_BYTES)
     }
@@ -70,8 +73,8 @@ impl OutgoingUpdates {
         updates
     }
 
-    /// Returns the updates that were sent to the editor so far, and stops keeping them. Returns `None` if they were not
-    /// kept. Call it when the editor's sync step 2 arrives.
+    /// Returns the copies of the updates that were sent to the editor, and stops making copies. Returns `None` if the
+    /// copies exceeded `MAX_KEPT_BYTES` or were already taken. Call this method when the editor's sync step 2 arrives.
     pub fn answered(&mut self) -> Option<Kept> {
         self.kept.take()
     }
@@ -82,13 +85,14 @@ fn pieces(update: Bytes) -> Vec<Bytes> {
     if update.len() <= PIECE_BYTES {
         return vec![update];
     }
-    // Splitting fails for a document with more than a million blocks, which is then sent whole.
+    // Splitting fails for an update with more than a million Yjs blocks. Send such an update unsplit.
     split_allowing_large_elements(&update, PIECE_BYTES).unwrap_or_else(|_| vec![update])
 }
 
 impl Kept {
     pub fn already_contain(&self, answer: &[u8]) -> bool {
-        // Treat a malformed answer as new, so that validation reports the error later.
+        // If the editor's sync step 2 is malformed, treat it as having new content. The validation that follows then
+        // reports the error.
         is_redundant_update(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)
     }
 }

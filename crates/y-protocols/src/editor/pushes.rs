@@ -1,5 +1,5 @@
-//! Queues the editor's updates for the room, merges those that arrive together, and keeps within the session's
-//! flow-control window.
+//! Queues the editor's updates for sending to the room. Merges updates that arrive together, and limits the frames in
+//! flight to what the session's flow control allows.
 
 use std::collections::VecDeque;
 
@@ -15,24 +15,26 @@ use super::MAX_GATHERED_BYTES;
 
 /// Allowance for a frame's overhead: the document name (at most 512 bytes), the room name and numeric fields.
 const AROUND_UPDATE: usize = 1_024;
-/// Number and total size of answered frames at which the gateway must acknowledge their replies to the room.
+/// The gateway must send an acknowledgement to the room once this many replies are unacknowledged, or once the frames
+/// that those replies answer total `MAX_OWED_BYTES`.
 const MAX_OWED_FRAMES: u64 = 64;
 const MAX_OWED_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES / 4;
-/// Limits on the number and total size of frames that await a reply. They are below the session's flow-control limits,
-/// which also count answered frames until their replies are acknowledged.
+/// Limits on the number and total size of frames that await a reply. The session's own flow control also counts
+/// answered frames, until the gateway acknowledges the replies. `MAX_FRAMES` and `MAX_BYTES` are lower than the
+/// session's limits, to leave room for the answered frames.
 const MAX_FRAMES: usize = MAX_UNACKNOWLEDGED_FRAMES - 2 * MAX_OWED_FRAMES as usize;
 const MAX_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES - MAX_OWED_BYTES - UPDATE_PART_BYTES / 4;
 
-/// The editor messages that an update came from.
+/// Describes the editor's WebSocket messages that were combined into one update.
 #[derive(Debug, Clone, Copy)]
 pub struct Origin {
-    /// Number of editor messages that this update covers.
+    /// Number of WebSocket messages from the editor that count as saved once this update is stored.
     pub messages: u64,
-    /// True if the update is a sync step 2, which contains everything that the room was missing.
+    /// True if the update is the editor's sync step 2, which contains every change that the room was missing.
     pub is_answer: bool,
 }
 
-/// The outcome of an update after all its parts were answered.
+/// The outcome of an update, known once the room has replied to all parts of the update.
 #[derive(Debug)]
 pub struct Settled {
     pub origin: Origin,
@@ -65,27 +67,28 @@ pub struct Pushes {
     /// Editor updates that are buffered for merging. `typed_bytes` is their total size.
     typed: Vec<Bytes>,
     typed_bytes: usize,
-    /// Unfinished updates, oldest first. Only the newest ones have unsent parts.
+    /// Updates that still have unsent or unanswered parts, oldest first. Parts are sent in order, so all updates with
+    /// unsent parts are at the back.
     updates: VecDeque<Update>,
     /// In-flight frames, oldest first.
     under_way: VecDeque<Frame>,
     bytes: usize,
-    /// The highest sequence up to which every push is answered.
+    /// The sequence number of the newest push that the room has replied to. All earlier pushes have replies too.
     answered: u64,
-    /// Size and number of the answered frames that are not yet acknowledged to the room.
+    /// Total size and number of the frames whose replies the gateway has received but not yet acknowledged to the room.
     owed_bytes: usize,
     owed_frames: u64,
 }
 
 impl Pushes {
-    /// Buffers an editor update, to merge it with others that arrive in the same batch.
+    /// Buffers an update from the editor, so that updates that arrive together can be merged into one push.
     pub fn keep(&mut self, update: &[u8]) {
         self.typed_bytes += update.len();
         self.typed.push(Bytes::copy_from_slice(update));
     }
 
-    /// Takes the buffered updates, merged into as few as possible. The caller must still pass them to
-    /// [`enter`](Self::enter).
+    /// Empties the buffer of editor updates and returns them, merged into as few updates as possible. To queue the
+    /// returned updates for sending, pass them to [`enter`](Self::enter).
     pub fn typed(&mut self) -> Vec<Gathered> {
         let gathered = gather(&self.typed, MAX_GATHERED_BYTES);
         self.typed.clear();
@@ -106,12 +109,13 @@ impl Pushes {
         self.typed_bytes < MAX_GATHERED_BYTES && self.updates.back().is_none_or(|update| update.waiting.is_empty())
     }
 
-    /// Returns the next part to send with this sequence number, or `None` if no part is waiting or the window is full.
+    /// Returns the next part of an update to push, and records the part as in flight under `sequence`. Returns `None`
+    /// if no part is waiting or too much is in flight already.
     pub fn next(&mut self, sequence: u64) -> Option<Bytes> {
         let update = self.updates.iter_mut().rev().take_while(|update| !update.waiting.is_empty()).last()?;
         let bytes = update.waiting.front()?.len() + AROUND_UPDATE;
         let fits = self.under_way.len() < MAX_FRAMES && self.bytes + bytes <= MAX_BYTES;
-        // Always allow one frame in flight, however large it is.
+        // If no frame is in flight, send this frame even if it exceeds the size limit on its own.
         if !fits && !self.under_way.is_empty() {
             return None;
         }
@@ -123,10 +127,10 @@ impl Pushes {
         Some(part)
     }
 
-    /// Records the reply to a push and, on success, advances the room's known clocks in `room`. Returns the update's
-    /// outcome once all its parts are answered.
+    /// Records the room's reply to one pushed part of an update. If the room stored the part, advances the Yjs clocks
+    /// in `room`. Returns the update's outcome once the room has replied to all parts of the update.
     pub fn answered(&mut self, sequence: u64, refusal: Option<Status>, room: &mut Clocks) -> Option<Settled> {
-        // The host answers durable frames in order.
+        // The host replies to pushes in the order of sending, so this reply must belong to the oldest frame in flight.
         let Frame { bytes, clocks, .. } = self.under_way.pop_front_if(|first| first.sequence == sequence)?;
         self.bytes -= bytes;
         self.owed_bytes += bytes;
@@ -138,8 +142,9 @@ impl Pushes {
             |status| matches!(reason_of_frame(status), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound));
         match &refusal {
             None => clocks.raise(room),
-            // After NEED_SYNC or DOCUMENT_NOT_FOUND, drop the unsent parts, because the editor will be asked to send
-            // the update again. After other errors, keep them, because the room may still accept them.
+            // After NEED_SYNC or DOCUMENT_NOT_FOUND, drop the unsent parts of the update, because the gateway will ask
+            // the editor to resend the whole update. After any other error, still send the remaining parts, because the
+            // room may accept them.
             Some(status) if update.refusal.is_none() && is_asked_anew(status) => update.waiting.clear(),
             Some(_) => {}
         }
@@ -151,13 +156,15 @@ impl Pushes {
         Some(Settled { origin, deletes, refusal })
     }
 
-    /// Returns the `acknowledged` value for the next frame, and resets the unacknowledged counters.
+    /// Returns the value for the `acknowledged` field of the next frame to the room. Resets the count and size of
+    /// unacknowledged replies to zero.
     pub fn acknowledge(&mut self) -> u64 {
         (self.owed_bytes, self.owed_frames) = (0, 0);
         self.answered
     }
 
-    /// True if so many replies are unacknowledged that a separate acknowledgement frame is due.
+    /// True if the gateway has so many unacknowledged replies from the room that it must send a frame just to
+    /// acknowledge them.
     pub fn owes_acknowledgement(&self) -> bool {
         self.owed_frames >= MAX_OWED_FRAMES || self.owed_bytes >= MAX_OWED_BYTES
     }

@@ -1,18 +1,24 @@
-//! Tracks updates that the room rejected with a non-retryable error, and decides when to request them again.
+//! Tracks updates that the room rejected with a non-retryable error, such as "document too large". Decides when to ask
+//! the editor to resend them.
 //!
-//! A new sync would only resend the rejected update, so dependent updates are rejected with the same reason instead.
-//! But the user may delete the excess content. After a deletion, the editor is asked to sync again: immediately, and
-//! then at most once per ping interval, because its answer may be as large as the document.
+//! The editor's later updates depend on the rejected update and fail too. The gateway does not start a new sync for the
+//! later updates, because the editor would only resend the rejected update. The gateway reports the original rejection
+//! reason instead.
 //!
-//! An update that was rejected only because of an ongoing cluster upgrade is requested again after the upgrade.
+//! A retry can succeed once the user deletes the excess content. After the first deletion, the gateway immediately asks
+//! the editor to sync again. After further deletions, the gateway asks at most once per ping interval, because the
+//! editor's sync step 2 may be as large as the document.
+//!
+//! If an update was rejected only because of an ongoing cluster upgrade, the gateway asks the editor to resend it after
+//! the upgrade.
 
 /// The retry state of an editor's rejected updates. See the module documentation.
 #[derive(Debug, Default)]
 pub struct Refusal {
     /// The most recent rejection reason.
     pub reason: String,
-    /// Number of editor messages whose updates were rejected. The editor's next sync step 2 contains all these updates,
-    /// so they are confirmed together once it is accepted.
+    /// Number of editor messages whose updates were rejected. The editor's next sync step 2 repeats all rejected
+    /// updates. Once the room stores that step 2, the gateway confirms all these messages as saved.
     pub messages: u64,
     may_be_over: bool,
     was_asked: bool,
@@ -25,26 +31,26 @@ impl Refusal {
         self.messages += messages;
     }
 
-    /// Records that the editor has deleted something. That may have removed the cause of the rejection, so a retry may
-    /// succeed.
+    /// Records that the editor has deleted some content. The deletion may have removed the oversized content that
+    /// caused the rejection, so a retry may succeed.
     pub fn note_retry_may_succeed(&mut self) {
         self.may_be_over = true;
     }
 
-    /// Records that a retry will succeed after the cluster is upgraded.
+    /// Records that the rejected updates can be saved once all hosts are upgraded.
     pub fn wait_for_upgrade(&mut self) {
         self.ends_with_an_upgrade = true;
     }
 
-    /// Allows one more retry of the rejected updates. Called on each ping, which limits retries to one per ping
-    /// interval.
+    /// Allows the gateway to ask the editor once more for the rejected updates. The gateway calls this method on each
+    /// ping, so there is at most one retry per ping interval.
     pub fn ping(&mut self, is_upgraded: bool) {
         self.was_asked = false;
         self.may_be_over |= is_upgraded && self.ends_with_an_upgrade;
     }
 
-    /// Returns true if the rejected updates should be requested again now. If so, records that this ping interval's
-    /// retry is used.
+    /// Returns true if the gateway should now ask the editor to resend the rejected updates. After returning true,
+    /// returns false at least until the next ping.
     pub fn take_retry_if_due(&mut self) -> bool {
         let is_due = self.may_be_over && !self.was_asked;
         if is_due {

@@ -1,5 +1,5 @@
-//! Saves an editor's updates: checks each part, pushes the storable parts, and reports to the editor what was not saved
-//! and why.
+//! Saves an editor's updates. The gateway validates each part of an update and pushes the valid parts to the room. For
+//! each part that is not saved, the gateway tells the editor why.
 
 use bytes::Bytes;
 use conclave_document::{Accepted, LeftOut, UpdateError, accept, collect};
@@ -13,12 +13,14 @@ use super::refusal::Refusal;
 use super::{Editor, Outputs, Phase, close};
 use crate::message::EMPTY_UPDATE;
 
-/// Message sent once to an editor whose document has clock gaps.
+/// Message sent once to an editor whose sync step 2 contains changes that depend on updates that neither the editor nor
+/// the room has.
 pub(super) const HOLES: &str = "changes that build on others which were never sent are not saved until those come";
 /// Message sent to an editor whose large value cannot be saved until the cluster is upgraded.
 pub(super) const UPGRADED: &str =
     "the cluster is being upgraded: values of this size are saved once that is done, or delete it to save the rest now";
-/// Maximum number of reasons reported per update. An old document can have thousands of omitted parts.
+/// Maximum number of rejection reasons that the editor is sent for one update. An old document can have thousands of
+/// parts that Conclave cannot store.
 pub(super) const MAX_REASONS: usize = 16;
 pub(super) const MORE_LEFT_OUT: &str = "more parts of the same update were left out";
 /// Type of the stateless message that tells a Hocuspocus editor why something is not saved.
@@ -27,14 +29,15 @@ const LEFT_OUT_TYPE: &str = "conclave.left_out";
 impl Editor {
     pub(super) fn push(&mut self, update: Bytes, origin: Origin, out: &mut Outputs) {
         let Origin { messages, is_answer } = origin;
-        // A sync step 2 always contains the whole delete set, including deletions that the room already has. Compare it
-        // with the updates sent to the editor to see whether it contains anything new.
+        // A sync step 2 always contains the editor's whole delete set, including deletions that the room already has.
+        // To find out whether the step 2 has anything new, compare it with the updates that the gateway sent to the
+        // editor.
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
             Some(told) => told.already_contain(&update),
-            // The updates sent to the editor were not kept, so there is nothing to compare with. If a read-only
-            // editor's step 2 has only deletions, assume that it received them from the room.
+            // The gateway has no copies of the updates that it sent, so it cannot check whether the deletions are new.
+            // If the sync step 2 of a read-only editor has only deletions, assume that the room already has them.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
         };
         if nothing_new {
@@ -43,8 +46,8 @@ impl Editor {
         if self.options.read_only {
             return self.report_refusal("the token allows to read the document, not to edit it", messages, out);
         }
-        // Remove deleted content from a sync step 2. For example, Yjs includes an undone paste in every step 2 for as
-        // long as the user can redo it.
+        // Strip deleted content from a sync step 2, so that the room does not have to store it. For example, after the
+        // user undoes a paste, Yjs still sends the pasted content in every step 2 while a redo is possible.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
@@ -54,8 +57,8 @@ impl Editor {
         }
     }
 
-    /// True if a value was left out only because some host still runs an older version with a lower size limit. The
-    /// editor keeps such a value until the upgrade is done.
+    /// True if `accepted` omits a value only because some host still runs an older version with a lower size limit. The
+    /// value stays unsaved in the editor until all hosts are upgraded.
     fn needs_upgrade(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
@@ -81,7 +84,7 @@ impl Editor {
         self.send_pushes(out);
     }
 
-    /// Reports each distinct reason for the omitted parts once.
+    /// Tells the editor why parts of its update were not saved. Sends each distinct reason once.
     fn report_left_out(&self, parts: &[LeftOut], out: &mut Outputs) {
         let mut reasons: Vec<String> = Vec::new();
         for reason in parts.iter().map(LeftOut::to_string) {
@@ -96,8 +99,8 @@ impl Editor {
         reasons.iter().for_each(|reason| self.report_reason(reason, out));
     }
 
-    /// Reports to the editor why a change was not saved. Hocuspocus has no message type for this, so it gets a
-    /// stateless message.
+    /// Reports to the editor why a change was not saved. Hocuspocus has no message type for rejections, so a Hocuspocus
+    /// editor gets the reason in a stateless (application-defined) message.
     fn report_reason(&self, reason: &str, out: &mut Outputs) {
         let dialect = &self.options.dialect;
         out.to_editor.extend(dialect.refused(reason).or_else(|| {
@@ -112,8 +115,8 @@ impl Editor {
             let push = PushUpdateRequest {
                 name: self.name.clone(),
                 update,
-                // Once the document is open, it is known to have existed. If it was deleted since, an update must not
-                // recreate it.
+                // `Phase::Live` means that the document existed when the editor opened it. If the document has been
+                // deleted since then, this update must not recreate it.
                 create: if self.phase == Phase::Live { Some(false) } else { self.options.create },
                 request_id: String::new(),
             };
@@ -138,8 +141,9 @@ impl Editor {
                 let reason = refused.reason.clone();
                 self.refuse(&reason, origin.messages, out);
             }
-            // Ask the editor to sync again. DOCUMENT_NOT_FOUND is not fatal here: an event with the document's deletion
-            // or its new path is about to arrive from the room.
+            // Ask the editor to sync again. DOCUMENT_NOT_FOUND means that the document was just deleted or renamed. Do
+            // not close the document yet, because the room is about to send an event that says which of the two
+            // happened.
             (Some(_), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound), _) => {
                 let was_asked = self.awaited.is_some();
                 *self.awaited.get_or_insert(0) += origin.messages;
@@ -152,22 +156,23 @@ impl Editor {
                 Some(ErrorReason::UpdateInvalid | ErrorReason::DocumentTooLarge | ErrorReason::ScopeMissing),
                 _,
             ) => return self.refuse(&status.message, origin.messages, out),
-            // The update is within the size limit of an upgraded cluster, but this host still applies the old, lower
-            // limit. Request the update again later.
+            // The update is within the size limit of an upgraded cluster, but the host still applies the old, lower
+            // limit. Ask the editor to resend the update after the upgrade.
             (Some(_), Some(ErrorReason::TooLarge), _) => return self.hold(origin.messages, out),
-            // Close the document. The editor still has the update and resends it after reconnecting.
+            // Any other error closes the document. The editor still has the update and resends it after reconnecting.
             (Some(status), ..) => return close(&status, out),
         }
-        // A new deletion may have removed the cause of an earlier rejection, so retry the rejected updates. Deletions
-        // in a sync step 2 do not count, because it always repeats the whole delete set.
+        // A new deletion may have removed the oversized content that caused an earlier rejection, so ask the editor to
+        // resend the rejected updates. Deletions in a sync step 2 do not trigger a retry, because every step 2 repeats
+        // all old deletions.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::note_retry_may_succeed);
             self.retry_refused(out);
         }
     }
 
-    /// Confirms to the editor that an update is durable. A sync step 2 contains all previously rejected updates, so
-    /// accepting it confirms those too.
+    /// Confirms to the editor that an update is stored. If the update is a sync step 2, also confirms all previously
+    /// rejected updates, because a step 2 repeats them.
     fn accept(&mut self, origin: Origin, out: &mut Outputs) {
         let refused = if origin.is_answer { self.refused.take() } else { None };
         if refused.is_some() {
@@ -182,7 +187,7 @@ impl Editor {
         self.report_refusal(reason, messages, out);
     }
 
-    /// Rejects an update for now, and requests it again after the cluster is upgraded.
+    /// Rejects an update for now. The gateway asks the editor to resend the update after the cluster is upgraded.
     fn hold(&mut self, messages: u64, out: &mut Outputs) {
         self.refuse(UPGRADED, messages, out);
         self.refused.iter_mut().for_each(Refusal::wait_for_upgrade);

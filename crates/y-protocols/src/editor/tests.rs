@@ -6,7 +6,7 @@ use conclave_proto::status::{ApiError, to_session_frame_status};
 use super::*;
 use crate::awareness;
 
-/// An update of client 1: "a" at clock 0 in the text `t`.
+/// A Yjs update in which client 1 inserts "a" at clock 0 into the text named `t`.
 const FIRST: [u8; 11] = [1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0];
 /// An update of client 1 that appends "b" after `FIRST`.
 const SECOND: [u8; 10] = [1, 1, 1, 1, 0x84, 1, 0, 1, b'b', 0];

@@ -1,4 +1,5 @@
-//! Tests which parts of an update are saved, omitted, deferred or rejected, and how this is reported to the editor.
+//! Tests what the gateway does with updates that cannot be saved in full or not yet, and how the gateway tells the
+//! editor.
 
 use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
 use super::*;
@@ -18,7 +19,7 @@ fn permanently_rejected_update_is_reported_once_and_not_requested_again() {
     assert_eq!(harness.out.close, None, "reads go on");
 }
 
-/// The deletion of client 1's first element.
+/// A Yjs update that deletes the element that client 1 inserted at clock 0.
 const REMOVED: [u8; 6] = [0, 1, 1, 1, 0, 1];
 
 /// Encodes an update in which client 1 stores a picture of `bytes` bytes under the key `k` of the map `m`.
@@ -62,7 +63,8 @@ fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
 
 #[test]
 fn number_of_reported_reasons_per_update_is_limited() {
-    // Values in the legacy JSON encoding of Yjs: 10 in each of 30 root types.
+    // Build an update with 300 values in the legacy JSON encoding of Yjs, which Conclave does not support. The values
+    // are spread over 30 root types, and each root type yields a different rejection reason.
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, 1);
     crate::lib0::Write::put_number(&mut update, 300);
@@ -93,7 +95,8 @@ fn value_too_large_for_old_hosts_is_deferred_until_the_upgrade() {
             harness.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
         }
         assert_eq!(harness.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
-        // Later edits are deferred too, and the connection stays open.
+        // Make another edit, which depends on the unsaved picture. The room refuses the edit with NEED_SYNC, but the
+        // gateway must neither start a new sync nor close the connection.
         harness.hear(Message::Update(&SECOND));
         let pushes = harness.pushes();
         harness.refuse(pushes[0], ApiError::need_sync());
@@ -127,8 +130,8 @@ fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
     let pushes = harness.pushes();
     harness.refuse(pushes[0], ApiError::need_sync());
     assert_eq!(harness.told(), [plain.sync_step_1(&[0])]);
-    // The editor's sync step 2 now has only a garbage-collected block in place of the deleted picture, followed by the
-    // text typed after it.
+    // Send the editor's sync step 2 after the user deleted the picture. The step 2 has a garbage-collected block in
+    // place of the picture, followed by the text that the user typed later.
     harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
     let pushes = harness.pushes();
     harness.answer(pushes[0], pushed());
@@ -194,7 +197,8 @@ fn stale_state_vector_from_a_new_host_does_not_lower_known_clocks() {
     assert_eq!(harness.told(), [plain.sync_step_2(&EMPTY_UPDATE), plain.sync_step_1(&[1, 1, 1])]);
 }
 
-/// The catch-up update for a lagging editor can be as large as the whole document.
+/// An editor that is far behind receives one update that can hold the whole document. That update can have more than
+/// `MAX_UPDATE_CLIENTS` Yjs clients, and the gateway must still record the clocks of all of them.
 #[test]
 fn catch_up_update_over_the_client_limit_advances_the_known_clocks() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
@@ -253,7 +257,8 @@ fn deletion_triggers_a_rate_limited_retry_of_rejected_updates() {
     let pushes = harness.pushes();
     harness.refuse(pushes[0], full());
     assert_eq!(harness.told(), Vec::<Vec<u8>>::new(), "the editor does not count its answer");
-    // The rejected update still does not fit in the document.
+    // The retry failed, because the document is still full. Further deletions must not trigger another retry before the
+    // next ping.
     for _ in 0..3 {
         assert_eq!(delete(&mut harness), std::slice::from_ref(&durable));
     }
