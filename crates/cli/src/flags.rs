@@ -1,8 +1,8 @@
 //! Defines the command line of `conclave`.
 //!
-//! Host and gateway flags stay strings here. [`crate::config`] parses them together with the file and the environment,
-//! so all three sources share the same validation and error messages. Client commands have no other source, so clap
-//! parses their flags directly.
+//! The flags of `host` and `gateway` are kept as strings here. [`crate::config`] parses these strings together with the
+//! configuration file and the environment variables, so all three sources share the same validation and error messages.
+//! Client commands do not use [`crate::config`], so clap parses their flags directly.
 
 mod client;
 mod duration;
@@ -74,11 +74,11 @@ pub enum Command {
     },
     /// Print the internal address of the host that leads a room's shard (needs the cluster token)
     Leader(LeaderArgs),
-    /// Print the hosts, their stores and any replica problems (needs the cluster token)
+    /// Print the hosts, the status of their storage, and any problems of their replicas (needs the cluster token)
     Status(StatusArgs),
     /// Check this machine and a host or gateway configuration, and suggest fixes
     Doctor(DoctorArgs),
-    /// Print version, commit and data format
+    /// Print the version, the Git commit and the version of the data format
     Version,
 }
 
@@ -99,7 +99,7 @@ pub struct DevFlags {
     /// Loopback address for the gateway to listen on; port 0 lets the system choose
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7080")]
     pub listen: String,
-    /// First project of a new cluster
+    /// Name of the project (tenant) that a new cluster starts with
     #[arg(long, default_value = "default")]
     pub project: String,
     /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
@@ -155,7 +155,7 @@ pub struct HostFlags {
     /// First project of a new cluster
     #[arg(long)]
     pub project: Option<String>,
-    /// The failure zone of this host
+    /// Failure zone that this host is in; the cluster spreads replicas across zones
     #[arg(long)]
     pub zone: Option<String>,
     /// Number of entries after which a shard's Raft log is compacted
@@ -173,7 +173,8 @@ pub struct HostFlags {
     /// Maximum Raft election timeout
     #[arg(long, value_name = "MS")]
     pub election_max_ms: Option<String>,
-    /// Editing time after which a document version is saved automatically; 0 to disable
+    /// Interval at which a version of a document is saved automatically while the document is being edited; 0 to
+    /// disable
     #[arg(long, value_name = "SECONDS")]
     pub version_interval_s: Option<String>,
 }
@@ -188,18 +189,19 @@ pub struct GatewayFlags {
     /// Serve gRPC reflection
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub reflection: Option<String>,
-    /// Serve the web page
+    /// Serve a web page at / that opens a room in the browser
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub page: Option<String>,
     /// Serve Prometheus metrics
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub metrics: Option<String>,
-    /// Name of this cluster in the `aud` claim of tokens; a token that names only other audiences is rejected
+    /// Name of this cluster in the `aud` claim of tokens; the gateway rejects a token whose `aud` claim lists other
+    /// names but not this name
     #[arg(long, value_name = "NAME")]
     pub token_audience: Option<String>,
 }
 
-/// An option and the value of its flag, if the flag was given.
+/// A configuration option, paired with the value that the command line gives for the option, if any.
 type Pair<'a> = (&'static Spec, &'a Option<String>);
 
 impl HostFlags {
@@ -230,7 +232,7 @@ impl HostFlags {
 }
 
 impl GatewayFlags {
-    /// The options that were given by flag.
+    /// Returns the configuration options that were set on the command line, with their values.
     pub(crate) fn given(&self) -> Vec<(&'static Spec, String)> {
         present([
             (&options::CLUSTER_TOKEN, &self.common.cluster_token),

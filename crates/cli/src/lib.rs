@@ -1,8 +1,8 @@
 //! The `conclave` binary's command line, configuration and startup code.
 //!
-//! This is the only place where components are assembled into the roles `dev`, `host` and `gateway` and given their
-//! engine, clock, threads and runtime. No other crate needs this library; it is separate from the binary so that its
-//! tests need not start a process.
+//! Only this crate assembles the components into the roles `dev`, `host` and `gateway`. It also supplies their storage
+//! engine, clock, threads and runtime. The code is in a library so that tests can call it without starting a process.
+//! No other crate needs the library.
 //!
 //! Start with [`flags`] (command line) and [`config`] (configuration), then [`roles`] and [`verbs`].
 

@@ -1,8 +1,10 @@
 //! Runs the Raft log writer and the log syncer on one dedicated thread, because both block in the storage engine.
 //!
-//! The thread alternates between writing and syncing. A second thread could write new batches during a sync, but those
-//! batches would still wait for the next sync. Waking the second thread would also add latency to every write that
-//! arrives alone.
+//! The thread alternates between writing batches and syncing them to disk. A separate thread for syncing would not
+//! help:
+//!
+//! - A batch that is written during one sync would still have to wait for the next sync.
+//! - On a lightly loaded host, every write would also wait for the sync thread to wake up.
 
 use std::process;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use tracing::error;
 /// Maximum number of queued batches that are written before the next sync.
 const MAX_BATCHES_PER_SYNC: usize = 8;
 
-/// The thread of one host's log writer.
+/// The thread that writes and syncs one host's Raft logs.
 pub struct LogThread {
     thread: Option<JoinHandle<()>>,
     instruments: Arc<HostInstruments>,
@@ -37,8 +39,8 @@ impl LogThread {
         self.thread = Some(spawn(move || block_on(run(writer, syncer, &instruments))));
     }
 
-    /// Waits for the thread, which exits once the host has stopped. The process must not exit earlier, or the store
-    /// would be destroyed while the thread still uses it.
+    /// Waits for the log thread, which exits once the host has stopped. Call this before the process exits. Exiting
+    /// earlier would destroy the store while the log thread still uses it.
     pub fn join(self) {
         if let Some(thread) = self.thread
             && thread.join().is_err()

@@ -8,8 +8,8 @@ use clap::Parser;
 use conclave_cli::flags::{Cli, Command, TokenCommand};
 use conclave_cli::{config, doctor, roles, verbs};
 
-/// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB still uses
-/// glibc's.
+/// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
+/// still uses glibc's allocator.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -32,9 +32,10 @@ fn start_telemetry(service: &str, log: &str, format: LogFormat) -> Result<(Telem
     Ok((telemetry, settings.identity))
 }
 
-/// Returns a future that completes on SIGTERM or SIGINT. The handlers are installed immediately, before the future is
-/// awaited. Otherwise an early signal could be lost, because PID 1 in a container does not receive signals that it has
-/// no handler for.
+/// Returns a future that completes on SIGTERM or SIGINT.
+///
+/// Installs the signal handlers immediately, before the future is first polled. In a container this process may be PID
+/// 1, and the kernel discards a signal for PID 1 if no handler is installed yet.
 pub(crate) fn shutdown_signal() -> impl Future<Output = Result<()>> {
     let signals = [SignalKind::terminate(), SignalKind::interrupt()].map(signal);
     async move {

@@ -25,7 +25,8 @@ const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 /// Maximum size of one response or session frame. Servers of this version send at most 4 MiB.
 pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 
-/// A connection to a gateway that reconnects automatically. Clones are cheap and share the connection.
+/// A connection to a gateway. The connection is reopened automatically if it breaks. Clones are cheap and share the
+/// connection.
 #[derive(Debug, Clone)]
 pub struct Client {
     channel: Channel,
@@ -39,7 +40,7 @@ impl Client {
         Client::connect_over(&Network::System, address, token).await
     }
 
-    /// Connects over the given network instead of the system's.
+    /// Like [`Client::connect`], but uses `network` instead of the operating system's network.
     pub async fn connect_over(network: &Network, address: &str, token: &str) -> Result<Client, ClientError> {
         let invalid = |what: &str| ClientError::new(Code::InvalidArgument, None, what);
         let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
@@ -87,7 +88,7 @@ impl Client {
         request
     }
 
-    /// Makes any unary call. The named methods are wrappers around this one.
+    /// Makes a unary call of any kind. Methods such as [`Client::get_room`] are wrappers around this method.
     pub async fn call<R: Call>(&self, mut request: R) -> Result<R::Response, ClientError> {
         if let Some(request_id) = request.request_id_mut() {
             self.identify(request_id);
@@ -124,7 +125,7 @@ conclave_proto::for_each_unary!(unary_methods);
 
 macro_rules! stream_methods {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
-        /// One method for each server stream.
+        /// One method for each server-streaming RPC.
         impl Client {
             $(pub async fn $method(&self, request: v1::$request) -> Result<EventStream<v1::$request>, ClientError> {
                 EventStream::open(self, request).await
@@ -135,7 +136,8 @@ macro_rules! stream_methods {
 
 conclave_proto::for_each_stream!(stream_methods);
 
-/// Formats an error with all its causes on one line, because the outermost error only says "transport error".
+/// Formats an error and all its causes on one line. The causes are needed because tonic's outermost error only says
+/// "transport error".
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

@@ -17,7 +17,7 @@ pub struct ClientError {
     pub reason: Option<ErrorReason>,
     /// Human-readable description; its wording may change.
     pub message: String,
-    /// Error details, with the keys that `error_reason.proto` lists for the reason.
+    /// Error details as key-value pairs. `error_reason.proto` lists the keys for each error reason.
     pub metadata: BTreeMap<String, String>,
     /// Delay that the cluster requests before a retry.
     pub retry_after: Option<Duration>,
@@ -33,14 +33,14 @@ impl ClientError {
         ClientError::new(Code::Cancelled, None, "the session is closed")
     }
 
-    /// Error for a frame that may or may not have been applied, because the session ended with `ended` before the reply
-    /// arrived.
+    /// Returns the error for a frame that the cluster may or may not have applied, because the session ended before the
+    /// reply arrived. `ended` is the error that ended the session.
     pub(crate) fn outcome_unknown(ended: &ClientError) -> Self {
         let message = format!("the session ended before the reply came: {ended}");
         ClientError::new(Code::Unavailable, Some(ErrorReason::OutcomeUnknown), message)
     }
 
-    /// True if the error is transient, so that the stream can be resumed. Permanent rejections return false.
+    /// True if reopening the stream may succeed after this error. False if the error is permanent.
     pub(crate) fn is_transient(&self) -> bool {
         match self.reason {
             Some(ErrorReason::Overloaded | ErrorReason::StaleEpoch) => true,

@@ -1,4 +1,5 @@
-//! Server streams of events. They carry the same events as session subscriptions, for programs that need no session.
+//! Server streams of events. These streams carry the same events as the subscriptions of a session, and suit programs
+//! that need no session.
 //!
 //! ```text
 //! open ──lost──► lost ──opened again after the cursor──► open …
@@ -6,8 +7,9 @@
 //!   └──────► ended ◄┘
 //! ```
 //!
-//! A stream tracks its cursor, the last revision received. With [`EventStream::reconnecting`] it resumes after that
-//! cursor, so the reader sees every event once and in order even if gateways fail.
+//! A stream tracks its cursor, the last revision received. After a call to [`EventStream::reconnecting`], a lost stream
+//! reopens itself and continues after the cursor. The application thus sees every event once and in order, even if
+//! gateways fail.
 
 use std::time::Duration;
 
@@ -21,13 +23,14 @@ use crate::{Client, ClientError, Update, UpdateKind};
 
 /// A request for a stream of events.
 pub trait StreamRequest: Call + Clone {
-    /// Converts a stream element to an update; `None` for an element kind that only a later version knows.
+    /// Converts a response of the stream to an [`Update`]. Returns `None` for a kind of response that this client does
+    /// not know, which a newer server may send.
     #[doc(hidden)]
     fn update(element: Self::Response) -> Option<Update>;
 }
 
-/// A request whose stream can be reopened without missing events. Ephemeral messages do not qualify, because messages
-/// sent while the client is disconnected are lost.
+/// A request whose stream can be reopened without missing events. The request for ephemeral messages does not implement
+/// this trait, because a client misses the ephemeral messages that are sent while it is disconnected.
 pub trait Resumable: StreamRequest {}
 
 /// A stream of events. Dropping it cancels the call.
@@ -44,7 +47,7 @@ pub struct EventStream<R: StreamRequest> {
 #[derive(Debug)]
 enum State<E> {
     Open {
-        // In a box, because it is many times larger than the other states.
+        // Boxed, because `Streaming` is many times larger than the other variants of this enum.
         stream: Box<Streaming<E>>,
         /// True once any element has arrived on this stream.
         heard: bool,
@@ -52,19 +55,21 @@ enum State<E> {
     Lost {
         try_at: Instant,
     },
-    /// Opening the stream failed with a transient error. The stream retries if [`EventStream::reconnecting`] was
-    /// called; otherwise the reader gets this error.
+    /// Opening the stream failed with a transient error. If the application called [`EventStream::reconnecting`], the
+    /// stream retries. If not, `next` returns this error.
     Refused(ClientError),
     Ended,
 }
 
 impl<R: StreamRequest> EventStream<R> {
-    /// Opens any event stream. The named methods of [`Client`] are wrappers around this one.
+    /// Opens the event stream for any streaming request. Methods such as [`Client::follow_messages`] are wrappers
+    /// around this function.
     pub async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
-            // Keep a transient error from the cluster, so that a reconnecting stream can retry. Connection failures
-            // have no `reason`, and are returned immediately.
+            // Store a transient error from the cluster instead of returning it: the caller may still call
+            // `reconnecting`, which makes the stream retry. A connection failure has no `reason`, so the next arm
+            // returns it.
             Err(error) if error.reason.is_some() && error.is_transient() => State::Refused(error),
             Err(error) => return Err(error),
         };
@@ -111,7 +116,8 @@ impl<R: StreamRequest> EventStream<R> {
         }
     }
 
-    /// Returns the highest revision received, from which another stream can resume. 0 before the first element.
+    /// Returns the highest revision received, or 0 before the first element. Pass this revision to a new stream to
+    /// continue where this one stopped.
     pub fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -127,7 +133,8 @@ impl<R: StreamRequest> EventStream<R> {
         Ok(Box::new(opened?))
     }
 
-    /// Schedules a reconnect after `error`, or ends the stream and returns the error.
+    /// Handles a stream failure. If the stream may retry after `error`, schedules a reconnect and returns `None`. If
+    /// not, ends the stream and returns `error`.
     fn lose(&mut self, error: ClientError) -> Option<ClientError> {
         let heard = matches!(self.state, State::Open { heard: true, .. });
         let Some(attempts) = self.attempts.as_mut().filter(|_| error.is_transient()) else {
@@ -148,8 +155,11 @@ impl<R: StreamRequest> EventStream<R> {
 }
 
 impl<R: Resumable> EventStream<R> {
-    /// Makes the stream resume after its cursor when it is lost, retrying for up to `limit` after each loss. Permanent
-    /// errors still end it. Events arrive once and in order; `Live` is repeated after each reconnect.
+    /// Makes the stream reconnect after a lost connection, and continue after the last revision that it received. After
+    /// each loss, the stream retries for up to `limit`. A permanent error still ends the stream.
+    ///
+    /// Events arrive once and in order. The `Live` marker, which says that the stream has caught up, arrives again
+    /// after each reconnect.
     pub fn reconnecting(mut self, limit: Duration) -> Self {
         self.attempts = Some(Attempts::new(limit));
         self
@@ -175,12 +185,15 @@ conclave_proto::for_each_stream!(stream_requests);
 
 impl Resumable for FollowMessagesRequest {}
 impl Resumable for WatchRoomRequest {}
-/// A stream that is lost in the middle of a snapshot gets a new snapshot, from part 0.
+/// The server sends the initial list of entries in parts. If the connection is lost before the last part, the resumed
+/// stream sends a new list, starting from part 0.
 impl Resumable for WatchEntriesRequest {}
 impl Resumable for OpenDocumentRequest {}
-/// A resumed stream first resends the deliveries that the consumer holds, so a delivery may arrive twice with the same
-/// attempt number. The exception is a broken connection between client and gateway, which counts as a consumer crash.
-/// The held deliveries then fail, and their items arrive with a new attempt number.
+/// After a reconnect, the server resends the deliveries that the consumer has not acknowledged or nacked yet. The
+/// consumer may therefore see a delivery twice, with the same attempt number.
+///
+/// A broken connection between client and gateway is different: the cluster treats the break as a crash of the
+/// consumer. The consumer's open deliveries fail, and their items are delivered again with a new attempt number.
 impl Resumable for ConsumeItemsRequest {}
-/// A resumed stream starts with a new snapshot.
+/// After a reconnect, the stream starts again with the full list of participants.
 impl Resumable for WatchParticipantsRequest {}

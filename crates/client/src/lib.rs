@@ -1,10 +1,16 @@
 //! The Rust client: unary calls, event streams and resumable sessions.
 //!
-//! [`Client`] is one connection with one token. It makes unary calls and opens [`EventStream`]s. [`Session`] is an
-//! ordered stream in one room that survives the loss of hosts, gateways and connections. It keeps the newest resume
-//! token, the unanswered frames, its subscriptions with their cursors, and its participant, and resends them after
-//! reconnecting. The client needs to do nothing more: shards, leaders and retries against hosts are handled by the
-//! gateway.
+//! [`Client`] is one connection with one token. A client makes unary calls and opens [`EventStream`]s.
+//!
+//! [`Session`] is an ordered stream in one room. A session survives the loss of hosts, gateways and connections. After
+//! reconnecting, the session resends:
+//!
+//! - the newest resume token, which identifies the session to the server;
+//! - the request that added its participant to the room;
+//! - its subscriptions, each with the last revision received;
+//! - the frames that have no reply yet.
+//!
+//! The gateway finds shards and leaders and retries requests to hosts, so this crate does none of that.
 //!
 //! Start with [`Session`]. Its in-flight frames are in `session/window.rs`, its subscriptions in
 //! `session/subscription.rs`, and its reconnect loop in `session/driver.rs`.

@@ -7,7 +7,8 @@ use tokio::time::Instant;
 
 /// Initial and maximum backoff. The backoff doubles after each attempt and gets ±50% jitter.
 const WAIT: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
-/// Timeout of one attempt; longer than the 10 s that the gateway spends looking for a leader.
+/// Timeout of one reconnect attempt. A gateway looks for a leader for up to 10 s before it answers, so this timeout is
+/// longer.
 const ATTEMPT: Duration = Duration::from_secs(12);
 
 /// Backoff state of the reconnect attempts since the last contact with the cluster.
@@ -38,7 +39,8 @@ impl Attempts {
         self.give_up_at.min(Instant::now() + ATTEMPT)
     }
 
-    /// Returns the time of the next attempt, using the longer of the backoff and the delay that the cluster requested.
+    /// Returns the time of the next reconnect attempt. Waits for the backoff or for `asked`, the delay that the cluster
+    /// requested, whichever is longer.
     pub fn next(&mut self, asked: Option<Duration>) -> Instant {
         let pause = asked.unwrap_or_default().max(with_jitter(self.wait));
         self.wait = (self.wait * 2).min(WAIT.1);
@@ -46,8 +48,8 @@ impl Attempts {
     }
 }
 
-/// Returns a random duration between 0.5 and 1.5 times `wait`, so that clients that were disconnected together do not
-/// reconnect together.
+/// Returns a random duration between 0.5 and 1.5 times `wait`. The randomness keeps clients that lost their connections
+/// at the same moment from all reconnecting at the same moment.
 fn with_jitter(wait: Duration) -> Duration {
     let random = RandomState::new().hash_one(0) % 1_000;
     wait / 2 + wait.mul_f64(random as f64 / 1_000.0)

@@ -39,14 +39,15 @@ use shared::{Purpose, Shared, Waiting};
 pub use subscription::Subscription;
 use window::{FrameClass, Full, WindowLimits};
 
-/// Bytes reserved for a frame's envelope: the `sequence` and `acknowledged` fields with their tags.
+/// Bytes to reserve in each frame for the encoded `sequence` and `acknowledged` fields, including their protobuf tags.
 const ENVELOPE_BYTES: usize = 32;
 
 #[derive(Debug, Clone)]
 pub struct SessionOptions {
     /// Time for which the session tries to reconnect before its pending frames fail. Default 30 s.
     pub reconnect_for: Duration,
-    /// Maximum number of writes in flight: 1 to 1,024, further capped by the cluster's limit. Default 1,024.
+    /// Maximum number of writes in flight: 1 to 1,024. If the cluster has a lower limit, the session uses the cluster's
+    /// limit. Default 1,024.
     pub window: usize,
 }
 
@@ -56,7 +57,8 @@ impl Default for SessionOptions {
     }
 }
 
-/// An open session. Dropping it resets the stream at once; [`Session::close`] lets replies arrive first.
+/// An open session. Dropping the session resets its stream immediately. To wait for outstanding replies first, call
+/// [`Session::close`].
 #[derive(Debug)]
 pub struct Session {
     shared: Arc<Shared>,
@@ -77,8 +79,8 @@ impl<T: FromResponse> Future for Reply<T> {
     type Output = Result<T, ClientError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
-        // Bypass tokio's cooperative budget, which makes a task yield after 128 ready replies. A program that awaits
-        // thousands of replies at once would otherwise poll all of them again after each yield.
+        // Bypass tokio's cooperative budget, which makes a task yield after 128 ready replies. With the budget, a task
+        // that awaits thousands of replies at once would poll all pending replies again after every 128.
         let receiver = std::pin::pin!(unconstrained(&mut self.receiver));
         receiver.poll(context).map(|received| {
             let response = received.map_err(|_| ClientError::closed())??;
@@ -105,12 +107,12 @@ macro_rules! frame_methods {
         /// One method for each request that a session can send. See `proto/conclave/v1` for their behaviour and errors.
         ///
         /// - Writes are durable: applied once and in order, even if connections fail.
-        /// - If a receive request is resent after a reconnect, it returns the same deliveries as the first time,
-        ///   provided that they are still leased.
-        /// - A reconnect may duplicate awareness and ephemeral messages.
-        /// - `attach_participant` adds the session's one participant to the room, or changes its role and attributes.
-        ///   The session reattaches the participant after every reconnect and renews its lease; see
-        ///   [`Session::detached`].
+        /// - After a reconnect, the session resends an unanswered `receive_items` request. The server returns the
+        ///   deliveries that it chose for the original request, if their leases have not ended.
+        /// - A reconnect may duplicate Yjs awareness updates and ephemeral messages.
+        /// - `attach_participant` adds the session's one participant to the room, or changes the participant's role and
+        ///   attributes. The session renews the participant's lease, and adds the participant again after every
+        ///   reconnect; see [`Session::detached`].
         impl Session {
             $(pub fn $method(&self, request: $request) -> Reply<$response> {
                 self.call(request)
@@ -147,17 +149,18 @@ impl Session {
         Ok(session)
     }
 
-    /// Waits until reattaching the participant fails or the session ends, and returns the reason.
+    /// Waits until the session's participant is no longer in the room, and returns the error that caused this. Either
+    /// the session has ended, or the server refused to add the participant again after a reconnect.
     pub async fn detached(&self) -> ClientError {
         self.shared.until_detached().await
     }
 
-    /// Subscribes to one of the resources listed for `Subscribe` in `proto/conclave/v1/session.proto`, and returns once
-    /// the host confirms. The subscription resumes after its cursor whenever the session resumes. It does not receive
-    /// the session's own writes.
+    /// Subscribes to one of the resources listed for `Subscribe` in `proto/conclave/v1/session.proto`. Returns once the
+    /// host has confirmed the subscription. After a reconnect, the subscription continues after the last revision that
+    /// it received. The subscription does not report writes made through this session.
     ///
-    /// After 64 unread updates the whole session stalls, including replies. Read the subscription in a different task
-    /// from the one that awaits replies.
+    /// Once a subscription has 64 unread updates, the whole session stops receiving events and replies. To avoid a
+    /// deadlock, read the subscription in one task and await replies in another task.
     pub async fn subscribe(&self, request: Subscribe) -> Result<Subscription, ClientError> {
         let (number, updates) = self.shared.add_subscription(request.clone())?;
         let subscription = Subscription::new(self.shared.clone(), number, updates);
@@ -173,14 +176,14 @@ impl Session {
         }
     }
 
-    /// Waits until the send window (the limit on frames in flight) has room, so that a new frame would be sent
-    /// immediately. To send more frames than the window holds, call this before each frame. Without it, extra frames
-    /// are queued, and are rejected once that queue is full.
+    /// Waits until the session can send another frame immediately, without exceeding its limit on frames in flight.
+    /// Call this method before each frame when sending many frames. Frames over the limit wait in a queue, and the
+    /// session rejects new frames once that queue is full.
     pub async fn ready(&self) {
         self.shared.ready().await;
     }
 
-    /// Returns the room's uid from the latest Welcome.
+    /// Returns the room's unique id, as the server reported it when the session last connected.
     pub fn room_uid(&self) -> String {
         self.shared.room_uid()
     }
@@ -194,12 +197,14 @@ impl Session {
     pub async fn close(mut self) {
         self.shared.close();
         if let Some(driver) = self.driver.take() {
-            // A join error means that the runtime cancelled the driver, so there is nothing left to wait for.
+            // Awaiting the background task fails if the runtime cancelled that task. The task has ended either way, so
+            // ignore the error.
             let _ = driver.await;
         }
     }
 
-    /// Sends any frame. The named methods are wrappers around this one.
+    /// Sends a request of any kind as a session frame. Methods such as [`Session::send_items`] are wrappers around this
+    /// method.
     pub fn call<R: Framed>(&self, request: R) -> Reply<R::Response> {
         let class = if R::METHOD.kind == Kind::Write { FrameClass::Durable } else { FrameClass::Transient };
         let body = request.into_body();
@@ -212,8 +217,11 @@ impl Session {
         })
     }
 
-    /// Encodes and queues a frame. The callback `purpose` says what the reply will change in the session's state. It is
-    /// given the encoded frame without a sequence number, so that it can keep the frame for resending.
+    /// Encodes and queues a frame.
+    ///
+    /// The callback `purpose` returns the kind of request, which tells the session how to handle the reply. The
+    /// callback receives the encoded frame, without a sequence number. An AttachParticipant request keeps these bytes,
+    /// to resend them after a reconnect.
     fn put<T>(&self, class: FrameClass, frame: ClientFrame, purpose: impl FnOnce(&Bytes) -> Purpose) -> Reply<T> {
         let (reply, receiver) = oneshot::channel();
         let size = frame.encoded_len() + ENVELOPE_BYTES;
@@ -233,7 +241,7 @@ impl Drop for Session {
     fn drop(&mut self) {
         if let Some(driver) = self.driver.take() {
             driver.abort();
-            // Reset the sending half of the stream, which the connection would otherwise keep open.
+            // Reset the client's half of the gRPC stream. Aborting the driver task alone would leave that half open.
             self.shared.abort_stream();
         }
     }

@@ -6,8 +6,8 @@ use conclave_proto::v1::{Gap, Live};
 /// One element of a subscription or a stream of events.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Update {
-    /// Revision to resume from: all events up to this room revision have been delivered. 0 if the stream has no such
-    /// revision yet.
+    /// Room revision to resume from. The stream has delivered all events up to this revision. 0 if the stream cannot
+    /// name a revision to resume from yet.
     pub revision: u64,
     pub kind: UpdateKind,
 }
@@ -18,6 +18,7 @@ pub enum UpdateKind {
     Events(EventBatch),
     /// Reports events that are no longer available. Events are never skipped silently.
     Gap(Gap),
-    /// The stream has caught up, and later events are live. Repeated after each reconnect.
+    /// The stream has delivered all earlier events; the events that follow arrive as they happen. The server sends this
+    /// marker again after each reconnect.
     Live(Live),
 }

@@ -16,8 +16,8 @@ use tonic::{Code, Status};
 
 /// Timeout for any condition that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A short participant lease. The session pings to renew it, so tests see pings much sooner than at the default
-/// interval.
+/// A short lease for the participant. The session renews the lease by pinging, so a short lease spares the tests a long
+/// wait for pings.
 const LEASE: Duration = Duration::from_millis(60);
 /// Capacity of a subscription's buffer.
 const BUFFERED: u64 = 64;
@@ -32,7 +32,7 @@ async fn open(gateway: &mut Gateway) -> (Session, Attachment) {
     (session.expect("a session"), attachment)
 }
 
-/// Subscribes to a resource, and sends the scripted gateway's confirmation.
+/// Subscribes to a resource, and makes the fake gateway confirm the subscription.
 async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &str) -> Subscription {
     let request = Subscribe { resource: resource.to_owned(), ..Default::default() };
     let answered = async {
@@ -43,7 +43,7 @@ async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &st
     subscription.expect("a subscription")
 }
 
-/// Attaches a participant, and sends the scripted gateway's successful reply.
+/// Adds a participant to the room, and makes the fake gateway reply with success.
 async fn attach(session: &Session, attachment: &mut Attachment, role: &str) {
     let request = v1::AttachParticipantRequest { role: role.to_owned(), ..Default::default() };
     let reply = session.attach_participant(request);
@@ -292,10 +292,11 @@ async fn reconnecting_stream_resumes_after_its_cursor() {
     let mut stream = stream.expect("a stream").reconnecting(PATIENCE);
     assert_eq!(first.request.after_revision, 2);
     first.elements.send(element(5)).await.expect("read");
-    // An empty batch, which an idle stream sends as a keepalive.
+    // Send an empty batch, as an idle server does to keep the stream alive. The client must skip this batch.
     let empty_batch = Some(v1::follow_messages_response::Body::EventBatch(Default::default()));
     first.elements.send(Ok(v1::FollowMessagesResponse { revision: 5, body: empty_batch })).await.expect("read");
-    // An element of an unknown kind must not advance the cursor.
+    // Send a response whose body the client does not recognize. The client must not resume from this response's
+    // revision, 8.
     first.elements.send(Ok(v1::FollowMessagesResponse { revision: 8, body: None })).await.expect("read");
     first.elements.send(Err(ApiError::draining().into())).await.expect("read");
     let told = in_time(stream.next()).await.expect("an update").expect("no error");

@@ -1,4 +1,5 @@
-//! Applies a command to the cluster table. Pure, so every replica of the metadata group computes the same table.
+//! Applies a command to the cluster table. The result depends only on the table and the command, so every replica of
+//! the metadata group computes the same table.
 
 mod new_store;
 
@@ -21,7 +22,7 @@ pub enum Applied {
     Unchanged,
 }
 
-/// Reason for rejecting a command. Proposing the command again gives the same rejection.
+/// Reason why the metadata group rejects a command. A retry of the command would be rejected in the same way.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MetaRefusal {
     #[error("the cluster exists already, as {0}")]
@@ -50,7 +51,7 @@ pub enum MetaRefusal {
     Invalid(#[from] TableError),
 }
 
-/// The Raft group that has no replica left.
+/// A Raft group whose only replica was in a lost store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LostGroup {
     Metadata,
@@ -111,7 +112,8 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         revision: TableRevision(1),
         replication: bootstrap.replication,
         secret: bootstrap.secret.clone(),
-        // Start at the lowest feature level, because the founding hosts have not yet reported which level they support.
+        // Start at the lowest feature level (the set of features that the cluster may use). The initial hosts have not
+        // yet reported which level they support.
         feature_level: FeatureLevel::FIRST,
         next_replica,
         nodes,
@@ -180,9 +182,11 @@ fn create_token_key(table: &mut ClusterTable, key: &TokenKey) -> Result<(), Meta
     if known == key { Ok(()) } else { Err(MetaRefusal::KeyTaken(key.kid.clone())) }
 }
 
-/// Raises the table's feature level to `level`. `asked` is the table revision at which every listed node confirmed that
-/// it supports `level`. If the table has changed since, it may list a node that was not asked, so the command is
-/// rejected.
+/// Raises the cluster's feature level (the set of features that the cluster may use) to `level`.
+///
+/// The proposer first asked every node in the cluster table whether the node supports `level`. `asked` is the revision
+/// that the table had at that time. A newer table may list a node that was never asked, so this function rejects the
+/// command if the revision has changed.
 fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: TableRevision) -> Result<(), MetaRefusal> {
     if level <= table.feature_level {
         return Ok(());
@@ -215,7 +219,8 @@ pub(crate) mod tests {
         }
     }
 
-    /// Returns one command of each kind. They all succeed when applied in this order.
+    /// Returns one sample command of each kind. Every command succeeds if the commands are applied in the returned
+    /// order.
     pub(crate) fn commands() -> Vec<MetaCommand> {
         let key = TokenKey {
             kid: "second".parse().unwrap(),

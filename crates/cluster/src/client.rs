@@ -28,9 +28,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// HTTP/2 ping interval and ping timeout. Without pings an idle stream would not detect a dead host.
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3));
-/// Message size limit. An encoded table is smaller than 1 MiB.
+/// Maximum size of a gRPC response from the metadata service. An encoded cluster table is smaller than 1 MiB.
 const MAX_TABLE_BYTES: usize = 4 << 20;
-/// Maximum number of leader hints to follow before trying the next host. Breaks redirect loops.
+/// Maximum number of "not leader" redirects to follow before trying the next host. The limit stops hosts from
+/// redirecting to each other forever.
 const MAX_HOPS: usize = 3;
 
 /// Error of a call to the metadata service.
@@ -39,10 +40,11 @@ pub enum MetaClientError {
     /// Try another host.
     #[error("{address} cannot be reached: {reason}")]
     Unreachable { address: String, reason: String },
-    /// Try the leader if it is known, else another host.
+    /// The host is not the metadata leader. Retry at `leader` if it is set, or else at another host.
     #[error("{address} does not lead the metadata group")]
     NotLeader { address: String, leader: Option<String> },
-    /// The command may have been committed. Commands are idempotent, so propose it again.
+    /// The command may or may not have been committed. Proposing the command again is safe, because commands are
+    /// idempotent.
     #[error("{address} lost its leadership: the command may still commit")]
     Unknown { address: String },
     /// Never try again.
@@ -55,14 +57,15 @@ pub enum MetaClientError {
     NoAddress,
 }
 
-/// A host's response to a probe: its identity and cluster state.
+/// A host's response to the Probe RPC, which asks for the host's identity and for the cluster that the host belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ProbeAnswer {
     pub address: String,
     pub node: NodeUuid,
     pub zone: String,
     pub initialised: bool,
-    /// None for a host that was started to join.
+    /// Hash of the list of initial hosts in the responding host's configuration. `None` if the responding host was
+    /// started to join an existing cluster.
     pub hosts_hash: Option<Bytes>,
     pub cluster: Option<ClusterUuid>,
     pub knows_caller: bool,
@@ -72,7 +75,7 @@ pub(crate) struct ProbeAnswer {
 #[derive(Clone)]
 pub struct MetaClient {
     token: ClusterToken,
-    /// The cluster that commands are meant for. Hosts of another cluster reject them.
+    /// Id of the cluster that this client's proposals are meant for. A host of another cluster rejects the proposals.
     cluster: Option<ClusterUuid>,
     proof: MetadataValue<Ascii>,
     network: Network,
@@ -89,7 +92,8 @@ impl MetaClient {
         MetaClient { token, cluster: None, proof, network }
     }
 
-    /// Returns a copy of this client whose commands are addressed to `cluster`.
+    /// Returns a copy of this client that puts the id `cluster` into each proposal. Hosts of any other cluster reject
+    /// these proposals.
     pub(crate) fn for_cluster(&self, cluster: Option<ClusterUuid>) -> Self {
         MetaClient { cluster, ..self.clone() }
     }
@@ -216,7 +220,8 @@ impl MetaClient {
             .http2_keep_alive_interval(KEEPALIVE.0)
             .keep_alive_timeout(KEEPALIVE.1)
             .keep_alive_while_idle(true);
-        // The connect timeout covers only the TCP handshake. A host that is silent afterwards must not block us.
+        // The endpoint's own connect timeout covers only the TCP handshake. Add an overall timeout, in case a host
+        // accepts the connection but never responds.
         let channel = tokio::time::timeout(CONNECT_TIMEOUT, self.network.connect(&endpoint)).await;
         channel
             .map_err(|_| unreachable(format!("no answer in {CONNECT_TIMEOUT:?}")))?
@@ -249,8 +254,8 @@ fn format_with_causes(error: &dyn std::error::Error) -> String {
     }
 }
 
-/// Backoff between attempts. Doubles from 50 ms to 1 s, so a restarted host is found within a second and a host that is
-/// down causes little traffic.
+/// Delay between attempts to reach a host; doubles from 50 ms up to 1 s. With the 1 s maximum, a restarted host is
+/// found within a second, and a host that stays down gets few requests.
 pub(crate) struct Backoff {
     next: Duration,
 }

@@ -1,5 +1,8 @@
-//! Runs a host's cluster membership: its replica of the metadata group (if any), its copy of the cluster table, its
-//! registration in that table, and the metadata service.
+//! Runs a host's part in the cluster:
+//!
+//! - the host's replica of the metadata group, if it has one;
+//! - the host's copy of the cluster table, and its own entry in that table;
+//! - the metadata gRPC service.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -33,16 +36,18 @@ const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between retries of a proposal, and between retries of this host's registration.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// One host's own settings.
+/// Settings with which one host creates or joins a cluster.
 #[derive(Debug, Clone)]
 pub struct ClusterOptions {
     /// `host:port` at which other nodes reach this host's internal listener.
     pub advertise: String,
-    /// The host's zone, used to spread replicas. Default empty: zones are not used.
+    /// The failure zone that the host is in. The cluster spreads replicas across zones. Empty by default, which means
+    /// that zones are not used.
     pub zone: String,
-    /// Initial settings of a new cluster. Only a founding host uses them.
+    /// Initial settings of a new cluster. A host that joins an existing cluster ignores these settings.
     pub founding: FoundingOptions,
-    /// Internal addresses of hosts of the cluster to join; a founder uses its list of initial hosts.
+    /// Internal addresses of some hosts in the cluster that this host joins. A host that creates a new cluster ignores
+    /// this field and contacts the other initial hosts.
     pub join: Vec<String>,
     /// Network used to connect to other hosts.
     pub network: Network,
@@ -80,13 +85,14 @@ pub enum ClusterError {
     TooOld { used: FeatureLevel },
 }
 
-/// A host's running cluster membership. Dropping it cancels its tasks; `shutdown` also waits for them.
+/// Handle to the background tasks that keep a host in the cluster. Dropping the handle cancels the tasks. `shutdown`
+/// cancels the tasks and waits for them to end.
 pub struct Cluster {
     node: NodeUuid,
     endpoint: Arc<MetaEndpoint>,
     client: MetaClient,
-    /// Follows the table on other hosts. Set only if this host started without a metadata replica, or with one that is
-    /// being rebuilt.
+    /// Client that streams the cluster table from other hosts. `None` unless this host started without a metadata
+    /// replica, or with a metadata replica that must be rebuilt from its peers.
     follower: Option<Arc<TableClient>>,
     seeds: Vec<String>,
     failure: watch::Receiver<Option<Arc<ClusterError>>>,
@@ -96,9 +102,11 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens the host's metadata replica, if any, and resumes founding or registration in the background. The host must
-    /// serve [`Cluster::meta_service`] for the other hosts to make progress. `led` lists the shards that this host
-    /// leads and is served to any caller.
+    /// Opens the host's metadata replica, if the host has one. Background tasks then create the cluster or register
+    /// this host in it, continuing any earlier attempt.
+    ///
+    /// The caller must serve [`Cluster::meta_service`], because the other hosts depend on that service. `led` lists the
+    /// shards that this host leads; the service passes this list to any node that asks.
     pub async fn start(
         options: ClusterOptions,
         token: ClusterToken,
@@ -114,8 +122,9 @@ impl Cluster {
             Some(replica) => Some(meta_replica::open(replica, &raft, engine.clone()).await?),
             None => None,
         };
-        // A replacement store starts empty, so its metadata replica has no cluster table until it is rebuilt. A host
-        // with such a store therefore streams the table from other hosts, even if it has a metadata replica.
+        // A store that replaced a lost store starts empty. The metadata replica in the new store has no cluster table
+        // until the replica has caught up with its peers. The host therefore streams the table from other hosts, unless
+        // it has a metadata replica in its original store.
         let (follower, table) = match &own {
             Some((_, table)) if folder.store() == FIRST_STORE => (None, table.clone()),
             _ => {
@@ -160,7 +169,7 @@ impl Cluster {
         self.node
     }
 
-    /// The newest table this host knows.
+    /// Returns a watch on the newest cluster table that this host knows.
     pub fn table(&self) -> TableWatch {
         self.endpoint.table.clone()
     }
@@ -176,12 +185,13 @@ impl Cluster {
         self.endpoint.group.get().map(Group::leadership)
     }
 
-    /// Returns this host's replica of the metadata group, for transferring leadership before shutdown.
+    /// Returns this host's replica of the metadata group. The host uses the replica to transfer leadership before it
+    /// shuts down.
     pub fn meta_group(&self) -> Option<&Group> {
         self.endpoint.group.get()
     }
 
-    /// The service for the host's internal listener.
+    /// Returns the metadata gRPC service, which the host must serve on its internal address.
     pub fn meta_service(&self) -> MetaServiceServer<MetaEndpoint> {
         self.endpoint.clone().into_service()
     }
@@ -191,7 +201,8 @@ impl Cluster {
         propose(&self.endpoint, &self.client, &self.seeds, &command).await
     }
 
-    /// Cancels the tasks and waits for them. The metadata replica stays open, because the Raft node owns it.
+    /// Cancels the background tasks and waits for them to end. Does not close the metadata replica, because the host's
+    /// `RaftNode` owns that replica.
     pub async fn shutdown(&self) {
         self.cancelled.cancel();
         self.tasks.close();
@@ -201,7 +212,8 @@ impl Cluster {
         }
     }
 
-    /// Opens the metadata replica once this host has one, and keeps the group's membership in sync with the table.
+    /// Spawns a task that opens this host's metadata replica, waiting until the host is assigned one. The task then
+    /// keeps the metadata group's Raft membership equal to the replica list in the cluster table.
     fn spawn_meta_replica(
         &self,
         store: u32,
@@ -274,14 +286,16 @@ impl Cluster {
                 tracing::error!(%error, "this host cannot take part in the cluster");
                 failed.send_replace(Some(Arc::new(error)));
             }
-            // Keep the sender until shutdown: closing the channel would wake the tasks that wait for a failure.
+            // Keep the `failed` sender alive until shutdown. Dropping the sender would close the channel, and so wake
+            // the tasks that wait for a failure.
             cancelled.cancelled().await;
             drop(failed);
         });
     }
 }
 
-/// Returns the seed addresses: all hosts named at startup except this one.
+/// Returns the addresses of the hosts to contact first (the seeds). These are the initial hosts or the hosts to join,
+/// without this host.
 fn seeds(options: &ClusterOptions, origin: &Origin) -> Result<Vec<String>, StartError> {
     let named = match origin {
         Origin::Founder { hosts, .. } => hosts,
@@ -294,7 +308,8 @@ fn seeds(options: &ClusterOptions, origin: &Origin) -> Result<Vec<String>, Start
     Ok(others)
 }
 
-/// Keeps this host's table entry and data folder up to date, once a table exists.
+/// Keeps this host's entry in the cluster table up to date, and records the cluster's id in the data folder. Both need
+/// a cluster table, so they wait until the cluster has been created.
 struct Member {
     endpoint: Arc<MetaEndpoint>,
     client: MetaClient,
@@ -304,11 +319,12 @@ struct Member {
 }
 
 impl Member {
-    /// Keeps this host registered in the cluster table. Runs as long as the host is in the cluster, because the table
-    /// may arrive late and may later mark the host as removed.
+    /// Keeps this host registered in the cluster table. Keeps running as long as the host is in the cluster: the first
+    /// table may arrive late, and a later table may mark the host as removed.
     ///
-    /// Registers at every start, even if the local table already lists this host. The local table can be out of date:
-    /// the data folder may be an old copy, whose replicas were replaced and no longer receive updates.
+    /// Registers at every start, even if this host's copy of the table already lists the host. That copy can be out of
+    /// date. For example, the data folder may be an old copy whose replicas the cluster has since replaced. Replaced
+    /// replicas receive no updates, so the host's table would never show the problem.
     async fn keep_registered(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut watch = self.endpoint.table.clone();
         let mut registered = false;
@@ -333,7 +349,8 @@ impl Member {
         }
     }
 
-    /// Checks that the data folder belongs to the same cluster as the seed hosts, if the folder records a cluster.
+    /// Checks that the data folder belongs to the same cluster as the other hosts named at startup. Skips the check if
+    /// the folder has no cluster id yet.
     async fn check_folder_matches_cluster(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let Some(found) = folder.cluster() else { return Ok(()) };
         match neighbours::detect_other_cluster(&self.client, &self.seeds, self.endpoint.node, found).await {
@@ -376,7 +393,8 @@ impl Member {
     }
 }
 
-/// Proposes locally first, since most proposing hosts are the metadata leader. Otherwise forwards to the leader.
+/// Commits a command to the metadata group. Tries this host's own replica first, because the proposing host is usually
+/// the leader. If the local attempt fails, sends the command to the other hosts.
 async fn propose(
     endpoint: &MetaEndpoint,
     client: &MetaClient,
@@ -394,7 +412,8 @@ async fn propose(
         };
         let left = end.saturating_duration_since(Instant::now());
         let addresses = meta_addresses(endpoint, hint, seeds);
-        // Use a short deadline: this host may become leader in the meantime, and should then propose locally.
+        // Try the other hosts for at most one second. This host may become leader in the meantime, and the next loop
+        // iteration can then commit the command locally.
         match client.propose(&addresses, command, left.min(Duration::from_secs(1))).await {
             Err(MetaClientError::Unreachable { .. } | MetaClientError::NotLeader { .. })
             | Err(MetaClientError::Unknown { .. } | MetaClientError::NoAddress)

@@ -16,15 +16,15 @@ use crate::config::Address;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Port {
     Free,
-    /// A Conclave node of the same role is already listening there.
+    /// A Conclave node of the role being checked (host or gateway) is already listening at the address.
     Ours,
     Foreign,
     /// Binding failed for a reason other than the address being in use.
     Refused(String),
 }
 
-/// Tries to bind the address and reports its state. If the address is in use, awaits `is_editor_endpoint` to learn whether a
-/// Conclave node holds it.
+/// Tries to bind the address, and reports whether the address is available. If the address is in use, awaits `is_ours`
+/// to learn whether the listener is a Conclave node.
 pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port {
     match TcpListener::bind(listen.to_string()).await {
         Ok(_) => return Port::Free,
@@ -34,7 +34,7 @@ pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port
     if is_ours.await { Port::Ours } else { Port::Foreign }
 }
 
-/// True if a host of any cluster answers at the address.
+/// True if a Conclave host answers at the address, even a host of another cluster.
 pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
     matches!(greet(&reachable(listen), token).await, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_)))
 }

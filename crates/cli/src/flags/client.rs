@@ -92,7 +92,8 @@ pub enum WatchTopic {
     Participants,
 }
 
-/// Retention limits of the room's message log. The given flags replace all earlier limits.
+/// Retention limits of the room's message log. If any of these flags is given, the limits whose flags are omitted
+/// return to their defaults.
 #[derive(Debug, Clone, Args)]
 pub struct Retention {
     /// Maximum number of messages to keep, up to 10,000,000
@@ -101,17 +102,17 @@ pub struct Retention {
     /// Maximum total size of messages to keep, from 1 MiB to 16 GiB
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(MAX_LOG_BYTES_RANGE))]
     pub max_message_bytes: Option<u64>,
-    /// Maximum age of messages to keep, at least 1m
+    /// Maximum age of messages to keep, at least 1m (one minute)
     #[arg(long, value_name = "AGE", value_parser = duration::parse)]
     pub max_message_age: Option<Duration>,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct Labels {
-    /// An entry of the metadata; may be repeated
+    /// Key-value pair for the room's metadata; may be repeated
     #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
     pub metadata: Vec<(String, String)>,
-    /// An entry of the annotations; may be repeated
+    /// Key-value pair for the room's annotations; may be repeated
     #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = key_value)]
     pub annotations: Vec<(String, String)>,
 }
@@ -140,7 +141,7 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: StateCommand,
     },
-    /// List and watch the room's participants, or attach as one
+    /// List or watch the room's participants, or join the room as a participant
     Participants {
         #[command(subcommand)]
         command: ParticipantsCommand,

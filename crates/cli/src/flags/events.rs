@@ -1,4 +1,4 @@
-//! Flags that control where following an event stream starts and ends.
+//! Flags that choose the first event to print, and when to stop printing events.
 
 use clap::Args;
 
@@ -11,7 +11,7 @@ pub struct FollowArgs {
     pub end: StopConditionArgs,
 }
 
-/// Stop conditions. Without one, the stream is followed until the command is interrupted.
+/// Flags that make a command stop printing events. Without these flags, the command runs until it is interrupted.
 #[derive(Debug, Clone, Args)]
 pub struct StopConditionArgs {
     /// Exit after this many events

@@ -14,13 +14,13 @@ pub enum MessagingCommand {
         #[command(flatten)]
         message: MessageArgs,
     },
-    /// Follow the room's log (durable)
+    /// Print the room's durable messages, and keep printing new ones
     Follow {
         room: RoomName,
         #[command(flatten)]
         follow: FollowArgs,
     },
-    /// Send messages to currently attached participants (ephemeral)
+    /// Send messages to named participants who are in the room now (ephemeral)
     Send {
         room: RoomName,
         /// Name of a recipient; may be repeated up to 100 times
@@ -38,15 +38,15 @@ pub enum MessagingCommand {
     /// Listen to messages as they are sent (ephemeral)
     Listen {
         room: RoomName,
-        /// Attach as this participant, to also receive messages addressed to it. Must be the name in the token,
-        /// optionally followed by #suffix
+        /// Join the room under this participant name, to also receive messages addressed to the name. Must be the name
+        /// in the token, optionally followed by #suffix
         #[arg(long = "as", value_name = "PARTICIPANT")]
         participant: Option<String>,
         /// Exit after this many messages
         #[arg(long, visible_alias = "count", value_parser = clap::value_parser!(u64).range(1..))]
         limit: Option<u64>,
     },
-    /// List the possible recipients: the currently attached participants
+    /// List the participants that are in the room now and can receive messages
     List { room: RoomName },
 }
 
@@ -57,7 +57,7 @@ pub struct MessageArgs {
     /// Application-defined type of the messages
     #[arg(long = "type", value_name = "TYPE", default_value = "message")]
     pub kind: String,
-    /// A header of the messages; may be repeated
+    /// Header to set on every message; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
     pub headers: Vec<(String, String)>,
 }

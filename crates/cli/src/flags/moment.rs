@@ -2,7 +2,7 @@
 
 use prost_types::Timestamp;
 
-/// Parses a timestamp. One without a time zone is ambiguous and is rejected.
+/// Parses a timestamp. Rejects a timestamp without a time zone, because its meaning is ambiguous.
 pub fn moment(text: &str) -> Result<Timestamp, String> {
     let moment = text.parse().map_err(|_| "must be a time with its zone, such as 2030-01-31T09:00:00Z".to_owned())?;
     let time = text.split_once(['T', 't', ' ']).map_or("", |(_, time)| time);

@@ -81,7 +81,7 @@ pub struct LeaderArgs {
     /// Project of the room
     #[arg(long, default_value = "default")]
     pub project: ProjectId,
-    /// Room whose shard's leader is printed
+    /// Name of the room whose leader to look up
     #[arg(long)]
     pub room: RoomName,
 }
@@ -90,7 +90,7 @@ pub struct LeaderArgs {
 pub struct StatusArgs {
     #[command(flatten)]
     pub operator: OperatorFlags,
-    /// Print the shards, their leaders and members, instead of the hosts
+    /// Print one row per shard, with its leader and replicas, instead of one row per host
     #[arg(long)]
     pub shards: bool,
     /// Output format

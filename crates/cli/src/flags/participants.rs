@@ -19,7 +19,7 @@ pub enum ParticipantsCommand {
         #[command(flatten)]
         end: StopConditionArgs,
     },
-    /// Attach a participant and keep it attached until interrupted
+    /// Join the room as a participant, and stay until interrupted
     Attach(AttachArgs),
 }
 
@@ -32,13 +32,13 @@ pub struct AttachArgs {
     /// Role of the participant, for example user, agent or tool
     #[arg(long)]
     pub role: Option<String>,
-    /// An attribute; may be repeated
+    /// Attribute of the participant; may be repeated
     #[arg(long = "attribute", value_name = "KEY=VALUE", value_parser = key_value)]
     pub attributes: Vec<(String, String)>,
-    /// Time for which the participant stays attached if this command dies, 5s to 5m
+    /// Time for which the room keeps listing the participant if this command crashes, 5s to 5m
     #[arg(long, default_value = "30s", value_parser = duration::parse)]
     pub lease: Duration,
-    /// Take over the name from another attached client, for example one that crashed
+    /// Replace another client that is in the room under the same participant name, for example a client that crashed
     #[arg(long)]
     pub replace: bool,
 }

@@ -38,7 +38,7 @@ pub enum QueueCommand {
     Extend {
         #[command(flatten)]
         deliveries: DeliveriesArgs,
-        /// New lease duration from now, 1s to 12h [default: the queue's]
+        /// New lease duration from now, 1s to 12h [default: the queue's lease duration]
         #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
         lease: Option<Duration>,
     },
@@ -46,7 +46,7 @@ pub enum QueueCommand {
     Cancel {
         #[command(flatten)]
         target: QueueArgs,
-        /// Positions of the items as `send` printed them
+        /// Numbers of the items, as `send` printed them
         #[arg(required = true, num_args = 1..=128, value_name = "ITEM", value_parser = clap::value_parser!(u64).range(1..))]
         items: Vec<u64>,
     },
@@ -64,14 +64,14 @@ pub enum QueueCommand {
     Size(QueueArgs),
     /// List the room's queues
     List { room: RoomName },
-    /// Show a queue's items by state, its rates, totals and consumers
+    /// Show a queue's statistics: item counts by state, rates, totals and consumers
     Stats(StatsArgs),
     /// Show a queue and its settings
     Get(QueueArgs),
     /// Create a queue; the first send or receive also creates a missing queue
     Create(Box<SettingsArgs>),
     /// Change a queue's settings; omitted settings are left unchanged
-    // Require at least one setting. The usage line is overridden, because clap would list every setting in it.
+    // Require at least one setting. Override the usage line, because clap's own usage line would list every setting.
     #[command(
         mut_group("Settings", |group| group.required(true)),
         override_usage = "conclave room queue update <ROOM> <QUEUE> <OPTIONS>"
@@ -85,19 +85,19 @@ pub enum QueueCommand {
     Pause(QueueArgs),
     /// Let a paused or closed queue accept and deliver items again
     Resume(QueueArgs),
-    /// Return all current dead letters to their source queues
+    /// Move all items that are now in a dead-letter queue back to the queues that they came from
     Redrive {
         /// Name of the room
         room: RoomName,
         /// Queue that holds the dead letters, such as jobs.dead
         queue: QueueName,
-        /// Maximum number of dead letters to return [default: all]
+        /// Maximum number of dead letters to move back to their source queues [default: all]
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         max: Option<u64>,
     },
-    /// Move all currently ready items to another queue
+    /// Move all items that are now ready for delivery to another queue
     Move(MoveArgs),
-    /// Discard all currently waiting items; leased items are kept
+    /// Discard all items that now wait for delivery; items that are leased to a consumer are kept
     #[command(visible_alias = "drain")]
     Purge {
         #[command(flatten)]
@@ -127,7 +127,7 @@ pub struct SendArgs {
     pub texts: Vec<String>,
     #[command(flatten)]
     pub payload: Payload,
-    /// A header of the items; may be repeated
+    /// Header to set on every item; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
     pub headers: Vec<(String, String)>,
     /// Media type of the items, at most 128 bytes [default: depends on whether an item is given as text, JSON or file]
@@ -148,8 +148,8 @@ pub struct SendArgs {
     /// Group name, at most 128 bytes; items of one group are delivered one at a time
     #[arg(long, value_parser = text_parser_with_max_bytes(MAX_GROUP_BYTES))]
     pub group: Option<String>,
-    /// Deduplication id, at most 128 bytes; an item with the same id within the queue's deduplication window is
-    /// skipped; give one id per item
+    /// Deduplication id, at most 128 bytes; give one id per item. The queue skips an item if it has already seen the id
+    /// within its deduplication window
     #[arg(long = "message-id", value_name = "ID", value_parser = text_parser_with_max_bytes(MAX_MESSAGE_ID_BYTES))]
     pub message_ids: Vec<String>,
     /// Fail if the queue does not exist
@@ -167,10 +167,10 @@ pub struct ReceiveArgs {
     /// Time to wait for the first item, up to 60s
     #[arg(long, default_value = "0s", value_parser = duration::within(0..=MAX_RECEIVE_WAIT_MS))]
     pub wait: Duration,
-    /// Lease duration, 1s to 12h [default: the queue's]
+    /// Lease duration, 1s to 12h [default: the queue's lease duration]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
     pub lease: Option<Duration>,
-    /// Name of the consumer, for limits and statistics [default: the token's name]
+    /// Consumer name that per-consumer limits and statistics use [default: the name in the token]
     #[arg(long)]
     pub consumer: Option<ParticipantName>,
     /// Acknowledge the items after printing them
@@ -194,13 +194,14 @@ pub struct TailArgs {
     /// Exit after this many items
     #[arg(long, visible_alias = "limit", value_parser = clap::value_parser!(u64).range(1..))]
     pub max: Option<u64>,
-    /// Maximum number of items leased at once with --ack, 1 to 1000
+    /// Maximum number of items that --ack holds leased at one time, 1 to 1000
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000), requires = "ack")]
     pub window: u32,
-    /// Lease duration with --ack, 1s to 12h [default: the queue's]
+    /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's lease duration]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Name of the consumer with --ack [default: a generated name, or the token's name if --max is given]
+    /// Consumer name under which --ack receives items [default: a generated name, or the name in the token if --max is
+    /// given]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }
@@ -236,20 +237,20 @@ pub struct PeekArgs {
     /// State of the items to show
     #[arg(long, value_enum, default_value_t = PeekedState::Ready)]
     pub state: PeekedState,
-    /// Maximum number of items to show, 1 to 100000; reads as many pages as needed
+    /// Maximum number of items to show, 1 to 100000; the command fetches as many pages of items as needed
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub max: u32,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum PeekedState {
-    /// Waiting for a receiver, in the order of delivery
+    /// Ready to be delivered; listed in the order of delivery
     Ready,
     /// Held by receivers
     Leased,
     /// Waiting for a delay to pass
     Delayed,
-    /// Waiting for an earlier item of the same group
+    /// Held back until an earlier item with the same --group is finished
     Grouped,
 }
 

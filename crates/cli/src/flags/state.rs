@@ -11,7 +11,8 @@ use super::client::{json, key_value};
 use super::duration;
 use super::events::FollowArgs;
 
-/// Returns the end of a help text: the given example arguments of `conclave room state`, one command per line.
+/// Builds the "Examples:" section of a help text. Each element of `arguments` becomes one line that starts with
+/// `conclave room state`.
 fn examples(arguments: &[&str]) -> String {
     arguments.iter().fold("Examples:".to_owned(), |text, arguments| text + "\n  conclave room state " + arguments)
 }
@@ -28,7 +29,7 @@ pub enum StateCommand {
         "put my-room locks/report ann --if-absent --ttl 30s --field revision",
     ]))]
     Put(Box<PutEntryArgs>),
-    /// Add to an entry whose value is a decimal integer; an absent entry counts as 0
+    /// Add a number to an entry whose value is a decimal integer; an absent entry counts as 0
     #[command(after_help = examples(&["add my-room game/visits", "add my-room game/seats -1 --field sum"]))]
     Add(AddToEntryArgs),
     /// Delete an entry; also succeeds if the entry is absent
@@ -37,7 +38,7 @@ pub enum StateCommand {
     /// List the entries under a prefix in key order
     #[command(after_help = examples(&["list my-room", "list my-room game/ --keys-only"]))]
     List(ListEntriesArgs),
-    /// Print the entries under a prefix or of one key, and then each change, until interrupted
+    /// Print the selected entries (a key prefix or one key), then print each change to them until interrupted
     #[command(after_help = examples(&["watch my-room game/", "watch my-room --key game/phase --after 7 --limit 1"]))]
     Watch {
         #[command(flatten)]
@@ -45,7 +46,7 @@ pub enum StateCommand {
         #[command(flatten)]
         follow: FollowArgs,
     },
-    /// List the changes that the room still keeps, oldest first
+    /// List the stored history of changes to state entries, oldest first
     #[command(after_help = examples(&["history my-room --key game/phase", "history my-room game/ --after 7"]))]
     History {
         #[command(flatten)]
@@ -54,7 +55,7 @@ pub enum StateCommand {
         #[arg(long, visible_alias = "after", value_name = "REVISION", default_value_t = 0)]
         after_revision: u64,
     },
-    /// Show the size and the limits of the room's state, after changing the limits that are given
+    /// Show the size and the limits of the room's key-value state; with flags, change the limits first
     #[command(after_help = examples(&["limits my-room", "limits my-room --max-entries 500000 --max-changes 50000"]))]
     Limits(StateLimitsArgs),
 }
@@ -71,7 +72,8 @@ pub struct EntryArgs {
 pub struct GetEntryArgs {
     #[command(flatten)]
     pub target: EntryArgs,
-    /// Take turns with other clients that read this key before a conditional write, which avoids most conflicts
+    /// Announce that a conditional write of this key follows. The server answers such reads of one key one at a time,
+    /// which avoids most write conflicts
     #[arg(long)]
     pub for_update: bool,
     /// Print only this field, instead of a table or JSON
@@ -81,7 +83,8 @@ pub struct GetEntryArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum EntryField {
-    /// The exact bytes of the value, without a newline; a terminal gets a printable form instead
+    /// The exact bytes of the value, without a trailing newline; if the output is a terminal, a printable form of the
+    /// value
     Value,
     /// The revision of the last write
     Revision,
@@ -115,7 +118,7 @@ pub struct ValueSourceArgs {
     /// The value, as text
     #[arg(allow_negative_numbers = true)]
     pub value: Option<String>,
-    /// The value, as text; --text=TEXT also takes a text that starts with a hyphen
+    /// The value, as text; if the text starts with a hyphen, write --text=TEXT
     #[arg(long)]
     pub text: Option<String>,
     /// The value, as a JSON document
@@ -171,7 +174,8 @@ pub struct DeleteEntryArgs {
 /// Flags shared by `put`, `add` and `delete`. At most one condition may be given.
 #[derive(Debug, Clone, Args)]
 pub struct EntryWriteArgs {
-    /// Write only if the entry has this revision, where 0 means absent; otherwise exit with status 3
+    /// Write only if the entry was last written at this revision (0: only if the entry is absent); otherwise exit with
+    /// status 3
     #[arg(long, value_name = "REVISION", group = "condition")]
     pub if_revision: Option<u64>,
     /// Write only if the entry is absent; otherwise exit with status 3
@@ -180,11 +184,13 @@ pub struct EntryWriteArgs {
     /// Write only if the entry exists; otherwise exit with status 3
     #[arg(long, group = "condition")]
     pub if_present: bool,
-    /// Write only if no entry under this prefix has changed after the revision in --since; otherwise exit with status 3
+    /// Write only if no entry under this key prefix has changed since the revision given by --since; otherwise exit
+    /// with status 3
     #[arg(long, value_name = "PREFIX", group = "condition", requires = "since")]
     pub if_unchanged: Option<KeyPrefix>,
     /// Room revision for --if-unchanged, such as the one that `list --output json` prints
-    // The conflicts are listed because clap does not enforce `requires` once another condition excludes --if-unchanged.
+    // `requires` alone would accept `--since` together with, say, `--if-absent`. clap skips `requires` when the
+    // required flag (`--if-unchanged`) conflicts with a flag that was given. So list the conflicts explicitly.
     #[arg(
         long,
         value_name = "REVISION",
@@ -201,7 +207,7 @@ pub struct EntryWriteArgs {
 pub struct ListEntriesArgs {
     /// Name of the room
     pub room: RoomName,
-    /// Start of the keys [default: all keys]
+    /// Select only keys that start with this prefix [default: all keys]
     pub prefix: Option<KeyPrefix>,
     /// Leave out values and headers
     #[arg(long)]
@@ -230,10 +236,11 @@ pub struct StateLimitsArgs {
     /// Maximum total size of keys, values and headers, 1 MiB to 16 GiB [new room: 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = value_parser!(u64).range(STATE_BYTES_RANGE))]
     pub max_bytes: Option<u64>,
-    /// Number of changes to keep for watchers, conditions and history, 1 to 100000 [new room: 10000]
+    /// Number of recent changes to keep, 1 to 100000. Watchers, conditional writes and `history` read these changes
+    /// [new room: 10000]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(MAX_CHANGES_RANGE))]
     pub max_changes: Option<u64>,
-    /// Maximum total size of the kept changes, 1 MiB to 16 GiB [new room: 256 MiB]
+    /// Maximum total size of the recent changes that the room keeps, 1 MiB to 16 GiB [new room: 256 MiB]
     #[arg(long, value_name = "BYTES", value_parser = value_parser!(u64).range(STATE_BYTES_RANGE))]
     pub max_change_bytes: Option<u64>,
 }

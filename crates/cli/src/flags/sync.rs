@@ -46,7 +46,7 @@ pub enum SyncCommand {
         /// Name of the text's Yjs root type
         #[arg(long, default_value = "text")]
         root: String,
-        /// Position in UTF-16 code units; an embedded value counts as one
+        /// Position in the text, in UTF-16 code units; a Yjs embed counts as one unit
         #[arg(long)]
         position: Option<u32>,
         /// Number of UTF-16 code units to delete at the position before inserting
@@ -57,8 +57,8 @@ pub enum SyncCommand {
     Patch {
         #[command(flatten)]
         target: DocumentArgs,
-        /// The patch, such as '[{"op":"add","path":"/board/title","value":"plan"}]'. Each path begins with the name of
-        /// a Yjs root type, which need not exist yet
+        /// JSON Patch to apply, such as '[{"op":"add","path":"/board/title","value":"plan"}]'. Each path begins with
+        /// the name of a Yjs root type, here "board". The root type need not exist yet
         patch: String,
     },
     /// List the versions of a document, the newest first
@@ -94,7 +94,7 @@ pub enum SyncCommand {
         /// Number of the version to delete
         version: u64,
     },
-    /// Follow a document: its state, then its updates and awareness (cursors)
+    /// Print a document's current state, then each Yjs update and awareness (cursor) change
     Follow {
         #[command(flatten)]
         target: DocumentArgs,
@@ -115,9 +115,9 @@ pub enum SyncCommand {
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
 pub struct RestoreTargetArgs {
-    /// The version, as `versions` lists it
+    /// Number of the version to restore, as `versions` lists it
     pub version: Option<u64>,
-    /// Restore the state at this time, such as 2026-03-01T09:30:00Z
+    /// Restore the content that the document had at this time, such as 2026-03-01T09:30:00Z
     #[arg(long, value_parser = moment)]
     pub time: Option<Timestamp>,
 }

@@ -1,8 +1,9 @@
 //! The `dev` role: runs a whole cluster with a gateway in one process, on loopback, and prints getting-started
 //! instructions.
 //!
-//! The hosts are real and use real sockets; they only share the process. Their addresses and the cluster token are
-//! chosen at the first start and saved in the data folder, because the cluster identifies its hosts by them.
+//! The hosts run the production code and talk over real sockets; they only share the process. The first start chooses
+//! the host addresses and the cluster token, and saves them in the data folder. Later starts must reuse these values,
+//! because the cluster recognizes its hosts by them.
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -31,7 +32,8 @@ use crate::verbs::print;
 const PLAN: &str = "dev.json";
 /// Timeout for the first election and the creation of the cluster table.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
-/// Room that the web page creates and opens. It differs from the room that the printed example commands create.
+/// Room that the web page creates and opens. The example commands that `conclave dev` prints create a room with a
+/// different name.
 const PAGE_ROOM: &str = "lobby";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
@@ -95,13 +97,14 @@ pub async fn run(config: DevConfig) -> Result<()> {
     if let Some(telemetry) = Arc::into_inner(telemetry) {
         telemetry.finish().await;
     }
-    // Stop all hosts at once. Otherwise the remaining hosts would hold elections for the stopped hosts' shards.
+    // Stop all hosts concurrently. If they stopped one by one, the remaining hosts would hold needless elections to
+    // replace the stopped leaders.
     futures::future::try_join_all(hosts.into_iter().map(RunningHost::stop)).await?;
     Ok(())
 }
 
-/// Adds a listener on the same port of the other loopback address, if the machine has one, because `localhost` resolves
-/// to `::1` for some clients and to 127.0.0.1 for others.
+/// Given a listener on 127.0.0.1, adds a listener on `::1` with the same port, and vice versa. Clients resolve
+/// `localhost` to either address. If the second address cannot be bound, returns only the given listener.
 async fn listen_on_both_loopback_addresses(listener: TcpListener, address: SocketAddr) -> Vec<TcpListener> {
     let (v4, v6) = (IpAddr::from(Ipv4Addr::LOCALHOST), IpAddr::from(Ipv6Addr::LOCALHOST));
     let other = match address.ip() {
@@ -118,7 +121,8 @@ async fn listen_on_both_loopback_addresses(listener: TcpListener, address: Socke
     }
 }
 
-/// Returns the data folder and, if it is ephemeral, a guard that removes it when dropped.
+/// Returns the path of the data folder. With `--ephemeral`, also returns a guard that deletes the folder when the guard
+/// is dropped.
 fn folder(data: &DevDataLocation) -> Result<(PathBuf, Option<tempfile::TempDir>)> {
     match data {
         DevDataLocation::Folder(folder) => {
@@ -185,9 +189,9 @@ async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
     create_signed_token(&table, &config.project, &spec)
 }
 
-/// Builds the getting-started text. Its `export` line also sets the host addresses and the cluster token. Operator
-/// commands such as `conclave status` need both, because they call hosts directly and hosts do not accept participant
-/// tokens.
+/// Builds the getting-started text. The text has a shell `export` line, which includes the host addresses and the
+/// cluster token. Operator commands such as `conclave status` need these two values: the commands call hosts directly,
+/// and hosts do not accept participant tokens.
 fn greeting(folder: &Path, plan: &Plan, address: &str, config: &DevConfig, token: &str) -> String {
     format!(
         "Conclave: {hosts} hosts and a gateway, data in {data}
@@ -223,7 +227,8 @@ Ctrl-C ends the cluster; {end}
     )
 }
 
-/// Returns a `PATH=` assignment that adds this binary's folder, or an empty string if it is already on the path.
+/// Returns a shell assignment that appends this binary's folder to `PATH`. Returns an empty string if `PATH` already
+/// contains the folder.
 fn path_assignment_for_own_binary() -> String {
     let own = std::env::current_exe().ok();
     let Some(folder) = own.as_deref().and_then(Path::parent) else { return String::new() };
@@ -234,7 +239,8 @@ fn path_assignment_for_own_binary() -> String {
     }
 }
 
-/// Binds a port below the system's ephemeral range, so that the port is still free at the next start.
+/// Binds a port below the range from which the operating system assigns ports automatically. Other programs are thus
+/// not given the port while the development cluster is stopped.
 async fn bind_non_ephemeral_port() -> Result<TcpListener> {
     const PORTS: std::ops::Range<u16> = 17_000..32_000;
     const ATTEMPTS: usize = 100;

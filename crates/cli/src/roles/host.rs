@@ -91,7 +91,7 @@ impl RunningHost {
     }
 }
 
-/// Starts one host; `dev` starts several.
+/// Starts one host. `conclave dev` calls this function once for each of its hosts.
 pub(super) async fn start(
     cluster: &ClusterConfig,
     log_bounds: LogBounds,

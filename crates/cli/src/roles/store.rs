@@ -1,9 +1,11 @@
 //! Opens a host's RocksDB store, or replaces a damaged or missing store with an empty one.
 //!
-//! A damaged or missing store has lost its Raft votes and the entries that it acknowledged, so its replicas must never
-//! run again. The host continues with an empty store that has a higher store number (generation), and the cluster
-//! assigns it new replicas. If the store cannot be opened for any other reason, startup fails, because its data may be
-//! intact.
+//! The replicas in a damaged or missing store may have forgotten their Raft votes and the log entries that they
+//! acknowledged. Running these replicas again would violate Raft's safety, so the host starts with an empty store. The
+//! empty store gets a higher store number (generation), and the cluster assigns new replicas to it.
+//!
+//! If the store fails to open for a reason other than damage, the host does not start. The data may be intact, so the
+//! store is not replaced.
 
 use std::fs::OpenOptions;
 use std::path::Path;
@@ -32,11 +34,13 @@ enum Opened {
     Damaged(String),
 }
 
-/// Longest wait for another process to close the store: the host that this one replaces may still be stopping.
+/// Maximum time to wait for another process to close the store. During a restart, the previous host process may still
+/// be shutting down.
 const STORE_LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 const LOCK_PAUSE: Duration = Duration::from_millis(100);
 
-/// Waits until no other process has the store open. Until then its files may change and would look damaged.
+/// Waits until no other process has the store open. Another process may still be changing the store's files, and a
+/// partly changed store would look damaged.
 pub async fn wait_until_unlocked(folder: &DataFolder) -> Result<()> {
     let store = folder.store_path();
     let lock = store.join("LOCK");
@@ -49,8 +53,8 @@ pub async fn wait_until_unlocked(folder: &DataFolder) -> Result<()> {
         ensure!(Instant::now() < deadline, "{} is in use by another process; stop it", store.display());
         sleep(LOCK_PAUSE).await;
     }
-    // Reread the data folder's identity file: the process that held the lock may have marked the store as damaged
-    // before it exited.
+    // Reread the data folder's identity file. While we waited for the lock, the previous host process may have marked
+    // the store as damaged in that file.
     folder.reload()?;
     Ok(())
 }
@@ -68,7 +72,8 @@ fn is_locked(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Opens the data folder's store. If damage is detected later, it is recorded in the folder and the process aborts.
+/// Opens the store in the data folder. If the store later finds corrupt or missing data, the host marks the store as
+/// damaged in the data folder and aborts the process.
 pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
     if folder.condemned().is_none() {
         match open_current_store(folder)? {
@@ -112,12 +117,14 @@ fn open_current_store(folder: &DataFolder) -> Result<Opened> {
     }
 }
 
-/// Returns a handler that records the damage and aborts the process, so that no thread serves more data from the store.
+/// Returns the callback that the store runs when it finds corrupt or missing data. The callback marks the store as
+/// damaged and aborts the process, so that no thread serves more data from the store.
 fn abort_on_damage(verdict: StoreInvalidator) -> Arc<Damage> {
     Damage::new(move |reason| {
         match verdict.condemn(reason) {
             Ok(()) => error!(reason, "the store is damaged and condemned: the process stops"),
-            // The damage could not be recorded, but the next read of the same data will detect it again.
+            // Marking the store as damaged failed. After a restart, the next read of the corrupt data detects the
+            // damage again.
             Err(unwritten) => error!(reason, %unwritten, "the store is damaged: the process stops"),
         }
         process::abort();
@@ -140,7 +147,8 @@ mod tests {
         DataFolder::open(path, &token, Origin::founder(hosts, "a:1").expect("a founder")).expect("a folder")
     }
 
-    /// Opens the store, writes a key, closes it, and returns the store's generation.
+    /// Opens the store, writes a key and closes the store. Returns the store's generation, a number that rises whenever
+    /// the store is replaced.
     fn write_to_store_and_get_generation(path: &Path) -> u32 {
         let folder = folder(path);
         let engine = open(&folder).expect("a store");
@@ -161,7 +169,8 @@ mod tests {
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
         let second = write_to_store_and_get_generation(root.path());
         assert!(second > 1 && write_to_store_and_get_generation(root.path()) == second);
-        // An empty folder in place of the store also counts as a lost disk.
+        // Replace the store with an empty folder, as if a new disk were mounted. The host must again start a new
+        // generation.
         let store = folder(root.path()).store_path();
         fs::remove_dir_all(&store).expect("a lost disk");
         fs::create_dir(&store).expect("an empty disk");

@@ -26,13 +26,15 @@ pub fn text_or_base64(bytes: &[u8]) -> (String, &'static str) {
     }
 }
 
-/// Returns the whole body on one line, replacing control characters, which would move the terminal's cursor.
+/// Returns the whole body on one line. Replaces control characters, because printing them could move the terminal's
+/// cursor.
 pub fn line(body: &[u8]) -> String {
     let printable = |c: char| if c.is_control() { ' ' } else { c };
     text_or_base64(body).0.chars().map(printable).collect()
 }
 
-/// Returns the start of a body on one line, or only its size if it is not text.
+/// Returns the first characters of an item or message body, on one line. For a body that is not text, returns only the
+/// size.
 pub fn excerpt(body: &[u8]) -> String {
     if std::str::from_utf8(body).is_err() {
         return format!("{} bytes", body.len());

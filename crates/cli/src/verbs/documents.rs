@@ -88,7 +88,7 @@ async fn show(client: &Client, output: Output, target: &DocumentArgs, pointer: S
     print::line(&serde_json::to_string_pretty(&shown)?)
 }
 
-/// Creates an empty document. Opening a missing document creates it, so no update needs to be pushed.
+/// Creates an empty document by opening it with `create` set. No Yjs update needs to be pushed.
 async fn create(client: &Client, output: Output, target: &DocumentArgs) -> Result<()> {
     let request = v1::OpenDocumentRequest { name: name(target), create: Some(true), ..Default::default() };
     let mut stream = client.open_document(request).await?;
@@ -114,7 +114,7 @@ async fn run_follow(client: &Client, output: Output, target: &DocumentArgs, foll
     events::print_event_stream(output, &follow.end, async || stream.next().await).await
 }
 
-/// Reads a document's JSON in pages of the maximum size, because it may not fit in one response.
+/// Reads a document's JSON page by page, because the JSON may not fit in one response. Requests the largest page size.
 async fn describe(
     client: &Client,
     target: &DocumentArgs,

@@ -16,7 +16,7 @@ use crate::flags::{Output, StopConditionArgs};
 /// Time for which a command keeps trying to resume a lost stream.
 pub const RECONNECT_FOR: Duration = Duration::from_secs(60);
 
-/// Prints updates until the stream ends or a stop condition in `end` is met.
+/// Prints events until the stream ends, or until a stop condition in `end` (`--limit` or `--until-live`) is met.
 pub async fn print_event_stream(
     output: Output,
     end: &StopConditionArgs,
@@ -49,7 +49,8 @@ pub async fn print_event_stream(
     Ok(())
 }
 
-/// Renders a complete list of events: as the table of a stream, or as one JSON array of the objects of a stream.
+/// Formats a complete list of events. Table output looks like that of a streaming command. JSON output is a single
+/// array, with one object per event.
 pub fn rendered(output: Output, events: Vec<v1::Event>) -> Result<String> {
     match output {
         Output::Json => print::document(&events.into_iter().map(|event| Row::of(event).to_json()).collect()),
@@ -59,7 +60,7 @@ pub fn rendered(output: Output, events: Vec<v1::Event>) -> Result<String> {
     }
 }
 
-/// Renders an event as one line. In a table, a snapshot of state entries is followed by one line for each entry.
+/// Formats an event as one line. For a snapshot of the room's key-value state, table output adds one line per entry.
 fn event_lines(output: Output, event: v1::Event) -> String {
     let entries = match (output, &event.kind) {
         (Output::Table, Some(Kind::EntrySnapshot(snapshot))) => snapshot.entries.iter().map(Row::entry).collect(),
@@ -96,7 +97,8 @@ impl Row {
         }
     }
 
-    /// Returns the table row of one entry of a snapshot, with the revision, time and participant of its last write.
+    /// Returns the table row for one key-value entry in a snapshot of the room's state. The row shows the revision,
+    /// time and author of the entry's last write.
     fn entry(entry: &v1::Entry) -> Row {
         Row {
             time: entry.update_time.map(|time| time.to_string()),
@@ -277,8 +279,8 @@ fn line(output: Output, row: &Row) -> String {
     }
 }
 
-/// Formats a table row with fixed column widths that fit typical values. The widths cannot be computed, because later
-/// rows of a stream are not known yet.
+/// Formats a table row with fixed column widths that fit typical values. Rows are printed as events arrive, so the
+/// widths cannot be computed from all rows.
 fn columns(revision: &str, time: &str, participant: &str, kind: &str, what: &str) -> String {
     format!("{revision:<8}  {time:<24}  {participant:<12}  {kind:<20}  {what}").trim_end().to_owned()
 }

@@ -19,8 +19,14 @@ pub fn explain(error: &anyhow::Error) -> String {
     text
 }
 
-/// Returns the exit status of a failed command. A failed condition and an absent entry have their own statuses, because
-/// scripts expect these results and act on them. Status 2 is left to clap, which uses it for invalid arguments.
+/// Returns the exit status of a failed command.
+///
+/// - 3: the condition of a conditional write was not met.
+/// - 4: the requested state entry does not exist.
+/// - 1: any other failure.
+///
+/// Scripts expect the first two results and need to tell them from real errors. clap uses status 2 for invalid
+/// arguments.
 pub fn exit_status(error: &anyhow::Error) -> u8 {
     match reason_of(error) {
         Some(ErrorReason::ConditionFailed) => 3,

@@ -56,7 +56,8 @@ async fn send(client: &Client, output: Output, room: &RoomName, to: Vec<String>,
     print::records(output, &["lane", "receivers", "missing"], &sent)
 }
 
-/// Prints ephemeral messages. Uses a session, which reconnects automatically and keeps the participant attached.
+/// Prints ephemeral messages as they arrive. Uses a [`Session`], because a session reconnects automatically and keeps
+/// the participant in the room.
 async fn listen(
     client: &Client,
     output: Output,

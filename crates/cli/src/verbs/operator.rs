@@ -108,8 +108,8 @@ fn rights(scopes: &[String]) -> Result<Rights> {
     Ok(rights)
 }
 
-/// Grants access to the documents or state entries that match `path`. The permission is appended to keep the order of
-/// the flags, which matters because the first matching path wins.
+/// Grants access to the documents or state entries that match `path`. Appends `path` to the list, so that the paths
+/// keep the order of the `--scope` flags. The order matters because an access check uses the first path that matches.
 fn grant(rights: &mut PathRights, path: &str, read_only: bool) {
     let path = GrantedPath { pattern: path.into(), read_only };
     match rights {

@@ -37,7 +37,8 @@ pub async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()
     }
 }
 
-/// Keeps a session open so that the participant stays attached. Closing the session detaches the participant.
+/// Joins the room as a participant, and keeps the session open to stay in the room. Closing the session removes the
+/// participant from the room.
 async fn run_attach(client: &Client, output: Output, attach: AttachArgs) -> Result<()> {
     let session = Session::open(client, &rooms::name(&attach.room)).await?;
     let request = v1::AttachParticipantRequest {

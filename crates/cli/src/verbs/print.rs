@@ -7,9 +7,9 @@ use serde_json::Value;
 
 use crate::flags::Output;
 
-/// Maximum width of a table column, in characters. A longer cell overflows and shifts only the rest of its own row.
-/// Without this limit, one large body would pad all rows to its width, and `format!` would panic on widths above
-/// 65,535.
+/// Maximum width of a table column, in characters. A longer cell is printed in full, and pushes the remaining cells of
+/// its row to the right. Without this limit, one large item body would make every row that wide. `format!` also panics
+/// on widths above 65,535.
 const MAX_COLUMN_WIDTH: usize = 200;
 
 /// Prints records that all have the same columns.

@@ -1,5 +1,5 @@
-//! Implements `conclave status`: lists hosts with their stores or shards with their leaders, including stopped replicas
-//! and the reasons.
+//! Implements `conclave status`, which lists either the hosts with their stores, or the shards with their leaders. The
+//! output also shows which replicas have stopped, and why.
 
 use anyhow::Result;
 use conclave_cluster::{ClusterTable, MetaClient};
@@ -92,7 +92,8 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
             Some((asked.address.as_str(), replica))
         })
         .collect();
-    // If two replicas claim to lead, the one with the lower term has not yet learned that it was replaced.
+    // If two replicas claim to be leader, choose the replica with the higher term. The replica with the lower term has
+    // not yet learned of the newer election.
     let leader = replicas.iter().filter(|(_, replica)| replica.leading).max_by_key(|(_, replica)| replica.term);
     let stopped: Vec<&str> =
         replicas.iter().filter(|(_, replica)| replica.stopped_reason.is_some()).map(|(address, _)| *address).collect();
@@ -111,14 +112,18 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
     ]
 }
 
-/// Returns the hosts whose replica of a shard is behind. A replica is behind if it is unreachable, missing, stopped or
-/// not a voter, or if it lags more than [`MAX_CAUGHT_UP_LAG`] entries behind the leader.
+/// Returns the addresses of the hosts whose replica of a shard is behind. A replica counts as behind in any of these
+/// cases:
+///
+/// - It is unreachable, missing or stopped.
+/// - It is not a voter.
+/// - It lags more than [`MAX_CAUGHT_UP_LAG`] entries behind the leader.
 fn behind<'a>(
     members: &[(ReplicaId, &'a str)],
     replicas: &[(&str, &ShardStatus)],
     leader: Option<&ShardStatus>,
 ) -> Vec<&'a str> {
-    // Without a leader, compare against the replica with the highest applied index.
+    // If the shard has no leader, measure each replica's lag against the replica with the highest applied index.
     let furthest = || replicas.iter().map(|(_, replica)| *replica).max_by_key(|replica| replica.applied_index);
     let reference = leader.or_else(furthest);
     let has_caught_up = |id: ReplicaId, address: &str| {

@@ -1,8 +1,8 @@
 //! Encodes and decodes session frames for tonic.
 //!
-//! A frame's body is encoded once, when the caller submits it. The fields `sequence` and `acknowledged` are encoded
-//! each time the frame is sent, because `acknowledged` may have grown in the meantime. They are simply written in front
-//! of the body: protobuf parses concatenated fields as one message.
+//! A frame's body is encoded once, when the caller submits the frame. The fields `sequence` and `acknowledged` are
+//! encoded each time the frame is sent, because `acknowledged` may be higher when the frame is resent. The encoder
+//! writes these two fields in front of the encoded body. Protobuf parses the concatenated bytes as one message.
 
 use bytes::BufMut;
 use conclave_proto::v1::ServerFrame;
@@ -13,16 +13,17 @@ use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder
 
 use super::window::Outgoing;
 
-/// Initial size of tonic's encode buffer, and the size at which tonic passes the buffer to the connection. Many small
-/// frames share one buffer. It starts small to save memory when there are many idle sessions.
+/// Two sizes for tonic's encode buffer: the initial capacity, and the fill level at which tonic passes the buffer to
+/// the connection. Many small frames share one buffer. The initial capacity is small to save memory when there are many
+/// idle sessions.
 const BUFFERS: (usize, usize) = (2 << 10, 32 << 10);
 
 /// An item for the stream's encoder.
 #[derive(Debug)]
 pub enum Sent {
     Frame(Outgoing),
-    /// Resets this stream, because the session continues on another one. The stream must not end cleanly, since the
-    /// server would take that to mean that the client is leaving the room.
+    /// Tells the encoder to reset this stream, because the session continues on a newer stream. Ending the stream
+    /// cleanly would tell the server that the client is leaving the room.
     Abandoned,
 }
 
@@ -57,7 +58,7 @@ impl Encoder for FrameEncoder {
     fn encode(&mut self, sent: Sent, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         match sent {
             Sent::Frame(frame) => write(&frame, buffer),
-            // An error resets the stream.
+            // Returning an error from the encoder makes tonic reset the stream.
             Sent::Abandoned => return Err(Status::cancelled("the session goes on with another stream")),
         }
         Ok(())

@@ -19,14 +19,16 @@ use crate::reconnect::Attempts;
 use crate::{Client, ClientError, Update, UpdateKind};
 
 const CONNECT: PathAndQuery = PathAndQuery::from_static("/conclave.v1.SessionService/Connect");
-/// Trailer in which a gateway returns the newest resume token when it ends a stream.
+/// Name of the gRPC trailer in which a gateway returns the newest resume token when it ends a stream. The client
+/// presents the token to continue the session on a new stream.
 const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
 /// Time without any incoming frame after which a stream counts as lost.
 const MAX_SILENCE: Duration = Duration::from_secs(45);
 
 /// The reason a stream ended.
 enum Ended {
-    /// The host or gateway closed the stream cleanly, which it does after the client has closed its half.
+    /// The server ended the stream without an error. A host or gateway does so after the client has ended its own half
+    /// of the stream.
     Closed,
     Failed(ClientError),
     /// The server sent GoAway; reconnect after this delay.
@@ -78,7 +80,7 @@ pub async fn run(
     shared.finish(error);
 }
 
-/// Opens a stream and waits for its Welcome.
+/// Opens a gRPC stream for the session, and waits for the server's first frame, which must be Welcome.
 async fn attach(shared: &Arc<Shared>, client: &Client, room: &str) -> Result<Streaming<ServerFrame>, ClientError> {
     let frames = shared.begin(room);
     let number = frames.number;
@@ -105,7 +107,7 @@ struct Keepalive {
 impl Keepalive {
     fn new(every: Duration) -> Self {
         let mut ticks = tokio::time::interval_at(Instant::now() + every, every);
-        // After a pause, send one ping instead of one for every missed tick.
+        // If the task was delayed past several ticks, send one ping instead of one ping per missed tick.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Keepalive { every, ticks, heard: Instant::now() }
     }
@@ -123,7 +125,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     let mut pulse = Keepalive::new(shared.pulse());
     loop {
         let frame = tokio::select! {
-            // Check the timer first, so that a busy stream cannot starve the pings.
+            // Poll the ping timer first, so that a steady flow of incoming frames cannot delay the pings forever.
             biased;
             _ = pulse.ticks.tick() => {
                 if pulse.heard.elapsed() >= MAX_SILENCE {
@@ -154,22 +156,23 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
     }
 }
 
-/// Stops reading the stream until the full subscription buffer has room, its reader is dropped, or the session is
-/// closing. Keeps sending pings meanwhile, so that the server does not take a slow client for a dead one.
+/// Pauses reading the gRPC stream because a subscription's buffer is full. Returns when the buffer has room, the
+/// application drops the subscription, or the session starts closing. Keeps sending pings during the pause, so that the
+/// server does not consider the client dead.
 async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
     let taken = overflow.reader.send(overflow.told);
     let closing = shared.until_closing();
     tokio::pin!(taken, closing);
     loop {
         tokio::select! {
-            // A send error means that the reader was dropped, so the update can be discarded.
+            // The send fails only if the application dropped the subscription. The update is not needed in that case.
             _ = &mut taken => break,
             () = &mut closing => break,
             _ = pulse.ticks.tick() => shared.ping(),
         }
     }
-    // No frame could be received while reading was paused. Restart the silence timeout, so that the pause is not
-    // mistaken for a lost stream.
+    // The session read no frames while it waited for buffer space. Restart the silence timeout, so that the session
+    // does not mistake this wait for a lost stream.
     pulse.heard = Instant::now();
 }
 

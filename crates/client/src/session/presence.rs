@@ -1,4 +1,5 @@
-//! Tracks a session's participant, so that the session can reattach it after a reconnect and renew its lease.
+//! Tracks the participant that a session has added to the room. The session needs this to renew the participant's
+//! lease, and to add the participant again after a reconnect.
 
 use std::time::Duration;
 
@@ -8,46 +9,47 @@ use conclave_proto::v1::{AttachParticipantResponse, ErrorReason};
 
 use crate::ClientError;
 
-/// Number of pings sent within one lease duration. With three, the participant's lease survives two lost pings.
+/// Number of pings that the session sends per lease duration. Each ping renews the participant's lease. With three
+/// pings, the lease survives two lost pings.
 const PINGS_PER_LEASE: u32 = 3;
 
 #[derive(Debug, Default)]
 pub struct Presence {
     attached: Option<Attached>,
-    /// Number of attach or detach frames that have no reply yet.
+    /// Number of AttachParticipant and DetachParticipant frames that have no reply yet.
     changes: usize,
-    /// The error that detached the participant, if the application did not request the detach.
+    /// The error with which the server refused to put the participant back into the room after a reconnect.
     lost: Option<ClientError>,
 }
 
 #[derive(Debug)]
 struct Attached {
-    /// The encoded frame that attached the participant, without a sequence.
+    /// The encoded AttachParticipant frame that the server accepted, without a sequence number.
     frame: Bytes,
     name: String,
     lease: Option<Duration>,
 }
 
-/// The change that an in-flight frame makes to the participant.
+/// Effect that an unanswered frame will have on the session's participant if the frame succeeds.
 #[derive(Debug)]
 pub enum Change {
-    /// Attaches the participant; holds the encoded frame.
+    /// Adds the participant to the room. The bytes are the encoded AttachParticipant frame.
     Attach(Bytes),
-    /// Detaches the participant with this name.
+    /// Removes the participant with this name from the room.
     Detach(String),
 }
 
 impl Presence {
-    /// Records that an attach or detach frame is in flight.
+    /// Records that the session has queued an AttachParticipant or DetachParticipant frame, and waits for the reply.
     pub fn ask(&mut self) {
         self.changes += 1;
     }
 
-    /// Handles the reply to an attach or detach frame.
+    /// Handles the reply to an AttachParticipant or DetachParticipant frame.
     ///
-    /// If an attach failed, returns the last successful attach frame, which the caller must resend. This is needed
-    /// after a reconnect: the new gateway may have received only the failed frame, and would then not know the
-    /// participant.
+    /// If an AttachParticipant frame failed, returns the last AttachParticipant frame that succeeded. The caller must
+    /// resend the returned frame. The reason is a reconnect at the wrong moment: the new gateway may have received only
+    /// the failed frame, so it would not know the participant at all.
     pub fn answered(&mut self, change: Change, result: &Result<Response, ClientError>) -> Option<Bytes> {
         self.changes -= 1;
         match (change, result) {
@@ -78,13 +80,13 @@ impl Presence {
         self.lost.as_ref()
     }
 
-    /// Returns the frame that reattaches the participant at a new gateway. `None` while a newer attach or detach is in
-    /// flight.
+    /// Returns the frame that puts the participant back into the room after a reconnect. Returns `None` while an
+    /// AttachParticipant or DetachParticipant frame is unanswered, because the session resends that newer frame anyway.
     pub fn renewal(&self) -> Option<Bytes> {
         self.attached.as_ref().filter(|_| self.changes == 0).map(|attached| attached.frame.clone())
     }
 
-    /// Returns the ping interval that keeps the participant's lease alive.
+    /// Returns how often the session must ping to keep its participant's lease from expiring.
     pub fn pulse(&self) -> Option<Duration> {
         Some(self.attached.as_ref()?.lease? / PINGS_PER_LEASE)
     }

@@ -1,16 +1,16 @@
-//! State shared by the `Session` handle, its driver task and its stream's encoder.
+//! State shared by the `Session` handle, the session's background task (the driver) and the encoder of its gRPC stream.
 //!
-//! The encoder takes frames out ([`FrameStream`], polled by the connection), and the driver puts replies and events in.
-//! The lock is held only briefly and never across an await.
+//! The encoder takes outgoing frames from this state through [`FrameStream`], which the connection polls. The driver
+//! passes incoming replies and events to this state. The lock is held only briefly and never across an await.
 //!
 //! A new stream sends frames in this order:
 //!
-//! 1. the frames that restore the participant and the subscriptions, which the gateway may not know;
+//! 1. the frames that restore the participant and the subscriptions, because the new gateway may not know them;
 //! 2. the unanswered frames of earlier streams;
 //! 3. new frames.
 //!
-//! Restoring the subscriptions first ensures that, even after a reconnect, a reply arrives after the events that
-//! happened before it.
+//! The subscriptions are restored before any request is resent. This keeps a guarantee across reconnects: the client
+//! receives earlier events before it receives the reply to a later request.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -34,10 +34,12 @@ use super::window::{FrameClass, Outgoing, Window, WindowLimits};
 use super::{ReplySender, refuse};
 use crate::ClientError;
 
-/// Interval between pings. A shorter interval is used if the participant's lease would otherwise expire.
+/// Default interval between pings. Pings also renew the lease of the session's participant, so a session with a short
+/// lease pings more often.
 const PING_INTERVAL: Duration = Duration::from_secs(15);
 
-/// A frame's pending reply: the channel to the caller, and what the reply will change in the session's state.
+/// Record of a frame that waits for its reply. Holds the channel that passes the reply to the caller, and the kind of
+/// request that the frame carries.
 #[derive(Debug)]
 pub struct Waiting {
     pub reply: ReplySender,
@@ -57,8 +59,11 @@ pub enum Purpose {
 #[derive(Debug)]
 pub struct Shared {
     state: Mutex<State>,
-    /// Notified when the send window may have room, when the session is closing or has ended, and when its participant
-    /// could not be reattached.
+    /// Wakes waiting tasks in these cases:
+    ///
+    /// - The send window may have room for another frame.
+    /// - The session is closing or has ended.
+    /// - The server refused to put the participant back into the room after a reconnect.
     changed: Notify,
 }
 
@@ -70,10 +75,11 @@ struct State {
     presence: Presence,
     /// The ping waiting to be sent, if any.
     ping: Option<Outgoing>,
-    /// Queue of frames that expect no reply. It stays small: about one frame to restore each subscription and the
-    /// participant, and one to end each of them.
+    /// Queue of frames that expect no reply, such as Unsubscribe. The queue stays small: the participant and each
+    /// subscription add about two frames, one to restore them and one to end them.
     control_frames: VecDeque<Bytes>,
-    /// Number of the stream that may send frames; older streams are obsolete. `None` while disconnected.
+    /// Id of the gRPC stream that may send frames. Each reconnect opens a stream with a higher id. `None` while
+    /// disconnected.
     stream: Option<u64>,
     streams: u64,
     resumes: u64,
@@ -138,11 +144,11 @@ impl Shared {
         self.state.lock().subscriptions.remove(number);
     }
 
-    /// Ends a subscription whose reader was dropped.
+    /// Ends a subscription after the application dropped its handle.
     pub fn unsubscribe(&self, number: u64) {
         let mut state = self.state.lock();
-        // While the session is reconnecting, no Unsubscribe frame is needed: the new stream just does not restore this
-        // subscription.
+        // While the session is reconnecting, do not queue an Unsubscribe frame. The session will not restore this
+        // subscription on the new stream, which has the same effect.
         if let Some(frame) = state.subscriptions.abandon(number).filter(|_| state.stream.is_some()) {
             state.control_frames.push_back(frame);
             wake(state);
@@ -151,15 +157,16 @@ impl Shared {
 
     pub fn credit(&self, number: u64, events: u32) {
         let mut state = self.state.lock();
-        // While the session is reconnecting, no Credit frame is needed: the Subscribe frame that restores the
-        // subscription will include the credit.
+        // While the session is reconnecting, do not queue a Credit frame. After the reconnect, the session sends a
+        // Subscribe frame that already includes these `events`.
         if let Some(frame) = state.subscriptions.credit(number, events).filter(|_| state.stream.is_some()) {
             state.control_frames.push_back(frame);
             wake(state);
         }
     }
 
-    /// Starts closing: drops all subscriptions and waits only for outstanding replies.
+    /// Starts closing the session. Subscriptions end immediately, but the stream stays open until all outstanding
+    /// replies have arrived.
     pub fn close(&self) {
         let mut state = self.state.lock();
         state.closing = true;
@@ -176,13 +183,15 @@ impl Shared {
         self.state.lock().resumes
     }
 
-    /// Returns the error that ended the session, unless the application closed it.
+    /// Returns the error that ended the session. Returns `None` if the session is still open, or if the application
+    /// closed the session.
     pub fn failure(&self) -> Option<ClientError> {
         let state = self.state.lock();
         state.over.clone().filter(|error| !state.closing && *error != ClientError::closed())
     }
 
-    /// Waits until the participant is lost or the session ends, and returns the reason.
+    /// Waits until the session ends, or until the server refuses to put the participant back into the room after a
+    /// reconnect. Returns the error.
     pub async fn until_detached(&self) -> ClientError {
         self.until(|state| state.over.is_some() || state.presence.lost().is_some()).await;
         let state = self.state.lock();
@@ -207,8 +216,8 @@ impl Shared {
 
 /// Methods used by the driver task.
 impl Shared {
-    /// Starts a new stream. Frames without a reply are queued again, and are sent once the server's Welcome frame
-    /// arrives.
+    /// Prepares a new gRPC stream for the session. Frames without a reply are queued again, and are sent once the
+    /// server has accepted the stream with a Welcome frame.
     pub fn begin(self: &Arc<Self>, room: &str) -> FrameStream {
         let mut state = self.state.lock();
         state.streams += 1;
@@ -241,7 +250,8 @@ impl Shared {
         state.resume_token = welcome.resume_token;
         state.room_uid = welcome.room_uid;
         state.stream = Some(number);
-        // Reattach the participant first, because a subscription to ephemeral messages depends on it.
+        // Restore the participant before the subscriptions. A subscription to ephemeral messages depends on the
+        // participant being in the room.
         let renewals = state.presence.renewal().into_iter().chain(state.subscriptions.renewals());
         state.control_frames = renewals.collect();
         wake(state);
@@ -266,8 +276,8 @@ impl Shared {
             state.control_frames.extend(aside);
             waiting.reply
         });
-        // Wake the encoder: this reply may have made room in the send window, or may be the last one that a closing
-        // session waits for.
+        // Wake the encoder. This reply may have made room in the send window for another frame. If the session is
+        // closing, this may also have been the last outstanding reply.
         wake(state);
         self.changed.notify_waiters();
         if let Some(reply) = reply {
@@ -275,12 +285,12 @@ impl Shared {
         }
     }
 
-    /// Passes an update to a subscription's reader, or returns it if the reader's buffer is full.
+    /// Puts an update into a subscription's buffer. If the buffer is full, returns the update to the caller instead.
     pub fn hand(&self, subscription: u64, told: UpdateResult) -> Option<Overflow> {
         self.state.lock().subscriptions.hand(subscription, told)
     }
 
-    /// Records that reattaching the participant failed.
+    /// Records that the server refused to put the session's participant back into the room after a reconnect.
     pub fn record_failed_reattach(&self, why: ClientError) {
         self.state.lock().presence.lose(why);
         self.changed.notify_waiters();
@@ -309,8 +319,8 @@ impl Shared {
         state.closing && state.window.is_idle()
     }
 
-    /// Ends the session and resets its stream. The stream is not ended cleanly, because that would make the server
-    /// remove the participant from the room immediately.
+    /// Ends the session and resets its gRPC stream. A clean end of the stream would make the server remove the
+    /// participant from the room immediately, which a reset avoids.
     pub fn abort_stream(&self) {
         self.state.lock().streams += 1;
         self.finish(ClientError::closed());
@@ -326,8 +336,8 @@ impl Shared {
         wake(state);
         self.changed.notify_waiters();
         for (waiting, may_count) in abandoned {
-            // A write that was already sent fails with OUTCOME_UNKNOWN, even if `error` is permanent: a host may have
-            // applied the write before that error occurred.
+            // A write that was already sent fails with OUTCOME_UNKNOWN, even if `error` is permanent. A host may have
+            // applied the write before the session failed.
             refuse(waiting.reply, if may_count { ClientError::outcome_unknown(&error) } else { error.clone() });
         }
     }
@@ -346,7 +356,7 @@ fn encoded(body: Request) -> Bytes {
     ClientFrame { body: Some(body), ..Default::default() }.encode_to_vec().into()
 }
 
-/// Builds a frame with sequence 0, which expects no reply.
+/// Builds a frame with sequence number 0, which tells the server not to reply.
 fn bare(acknowledged: u64, body: Bytes) -> Outgoing {
     Outgoing { sequence: 0, acknowledged, body }
 }
@@ -400,7 +410,8 @@ impl Stream for FrameStream {
                 return Poll::Ready(Some(Sent::Frame(frame)));
             }
             if state.closing && state.window.is_idle() {
-                // Send the final acknowledgement, then end the stream.
+                // If the last replies are not acknowledged yet, send a frame that acknowledges them. With nothing left
+                // to acknowledge, end the stream.
                 let acknowledged = state.window.take_unsent_ack();
                 return Poll::Ready(acknowledged.map(|acknowledged| Sent::Frame(bare(acknowledged, Bytes::new()))));
             }

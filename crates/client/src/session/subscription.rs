@@ -1,11 +1,12 @@
 //! The subscriptions of a session.
 //!
-//! Each subscription has a bounded buffer. While any buffer is full, the session stops reading its stream, so it
-//! receives neither events nor replies. A task that reads a subscription must therefore not also wait for a reply on
-//! the same session: it could wait forever. Use separate tasks or separate sessions.
+//! Each subscription has a bounded buffer. While any of these buffers is full, the session stops reading its stream,
+//! and receives neither events nor replies. This can deadlock a task that both reads a subscription and awaits replies:
+//! the task waits for a reply, and the reply waits for the task to empty the buffer. Read subscriptions in a separate
+//! task or on a separate session.
 //!
 //! Invariant: a subscription's cursor (the revision to resume from) only covers updates that were put into its buffer.
-//! After a reconnect, the subscription therefore resumes exactly where the reader's updates end.
+//! After a reconnect, the application therefore sees no update twice and misses none.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,16 +23,17 @@ use tonic::Code;
 use super::shared::Shared;
 use crate::{ClientError, Update};
 
-/// Number of updates buffered per subscription. This bridges a short pause of the reading task while events arrive at
-/// full speed. With the largest frames, a full buffer takes 64 MiB.
+/// Number of updates buffered per subscription. The buffer lets the session keep receiving events while the application
+/// briefly stops reading. If every update has the maximum frame size, a full buffer takes 64 MiB.
 const BUFFERED_UPDATES: usize = 64;
 
 /// An update for a subscription, or the error that ends it.
 pub type UpdateResult = Result<Update, ClientError>;
 
-/// A subscription of a session. Dropping it unsubscribes.
+/// A subscription of a session. Dropping this value unsubscribes.
 ///
-/// At most 64 updates are buffered. While the buffer is full, the session reads neither events nor replies.
+/// The subscription buffers at most 64 unread updates. While this buffer is full, the whole session stops receiving
+/// events and replies.
 #[derive(Debug)]
 pub struct Subscription {
     shared: Arc<Shared>,
@@ -46,7 +48,8 @@ impl Subscription {
         Subscription { shared, number, updates, cursor: 0, ended: false }
     }
 
-    /// Returns the next update, or `None` after the session was closed or an error was returned. Cancel-safe.
+    /// Returns the next update. Returns `None` once the session is closed, or once an earlier call has returned an
+    /// error. Cancel-safe.
     pub async fn next(&mut self) -> Option<UpdateResult> {
         if self.ended {
             return None;
@@ -63,12 +66,14 @@ impl Subscription {
         told
     }
 
-    /// Lets a queue consumer hold `events` more deliveries. Has no effect on other subscriptions.
+    /// Raises the number of unacknowledged deliveries that this subscription may hold by `events`. Has no effect unless
+    /// the subscription is to a queue.
     pub fn credit(&self, events: u32) {
         self.shared.credit(self.number, events);
     }
 
-    /// Returns the highest revision received, from which another subscription can resume. 0 before the first update.
+    /// Returns the highest revision received, or 0 before the first update. Pass this revision to a new subscription to
+    /// continue where this one stopped.
     pub fn cursor(&self) -> u64 {
         self.cursor
     }
@@ -100,8 +105,8 @@ struct Record {
 enum State {
     /// The Subscribe frame has no reply yet.
     Asked,
-    /// The Subscribe frame has no reply yet and the reader was dropped; the session unsubscribes once the reply
-    /// arrives.
+    /// The application dropped the subscription before the Subscribe frame was answered. The session unsubscribes once
+    /// the reply arrives.
     Abandoned,
     Begun,
 }
@@ -114,7 +119,8 @@ pub struct Overflow {
 }
 
 impl Subscriptions {
-    /// Registers a subscription. Returns its number and the receiver of its updates.
+    /// Registers a subscription. Returns the number assigned to the subscription, and the channel on which its updates
+    /// arrive.
     pub fn add(&mut self, request: Subscribe) -> Result<(u64, mpsc::Receiver<UpdateResult>), ClientError> {
         if self.live.len() >= MAX_SUBSCRIPTIONS {
             let message = format!("a session has at most {MAX_SUBSCRIPTIONS} subscriptions");
@@ -126,8 +132,8 @@ impl Subscriptions {
         Ok((self.last_number, updates))
     }
 
-    /// Records that the host confirmed the subscription. Returns an Unsubscribe frame if its reader was already
-    /// dropped.
+    /// Records that the host confirmed the subscription. If the application has already dropped its [`Subscription`],
+    /// returns the Unsubscribe frame to send.
     pub fn begin(&mut self, number: u64) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         if record.state == State::Abandoned {
@@ -138,8 +144,8 @@ impl Subscriptions {
         None
     }
 
-    /// Records that the reader was dropped. Returns an Unsubscribe frame if the host has already confirmed the
-    /// subscription.
+    /// Records that the application dropped its [`Subscription`]. If the host has already confirmed the subscription,
+    /// returns the Unsubscribe frame to send.
     pub fn abandon(&mut self, number: u64) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         if record.state == State::Begun {
@@ -150,8 +156,9 @@ impl Subscriptions {
         None
     }
 
-    /// Lets a queue consumer hold `events` more deliveries. Remembers the amount for resubscribing after a reconnect,
-    /// and returns the Credit frame to send on the current stream.
+    /// Raises a queue consumer's limit on unacknowledged deliveries by `events`, and returns the Credit frame that
+    /// tells the server. Also adds `events` to the stored Subscribe request, which the session resends after a
+    /// reconnect.
     pub fn credit(&mut self, number: u64, events: u32) -> Option<Bytes> {
         let record = self.live.get_mut(&number)?;
         record.request.credit = record.request.credit.saturating_add(events);
@@ -166,7 +173,8 @@ impl Subscriptions {
         self.live.clear();
     }
 
-    /// Passes an update to its reader, or returns it if the buffer is full. An error also removes the subscription.
+    /// Puts an update into a subscription's buffer. If the buffer is full, returns the update to the caller instead. If
+    /// `told` is an error, also removes the subscription.
     pub fn hand(&mut self, number: u64, told: UpdateResult) -> Option<Overflow> {
         let record = self.live.get_mut(&number)?;
         match &told {
@@ -179,13 +187,15 @@ impl Subscriptions {
         overflow(&record.reader, told)
     }
 
-    /// Returns the Subscribe frames that restore all confirmed subscriptions at a new gateway, ordered by number.
+    /// Returns the Subscribe frames that restore the subscriptions after a reconnect, ordered by subscription number.
+    /// Includes only the subscriptions that the server has confirmed.
     pub fn renewals(&self) -> impl Iterator<Item = Bytes> {
         self.live.iter().filter(|(_, record)| record.state == State::Begun).map(|(number, record)| {
             let mut request = record.request.clone();
             request.after_revision = request.after_revision.max(record.cursor);
             if request.resource.contains("/documents/") {
-                // Do not recreate a document that was deleted in the meantime.
+                // Subscribing can create a missing document. Turn that off, because the document may have been deleted
+                // since the first Subscribe frame.
                 request.create = Some(false);
             }
             subscribe(*number, request)
@@ -196,7 +206,8 @@ impl Subscriptions {
 fn overflow(reader: &mpsc::Sender<UpdateResult>, told: UpdateResult) -> Option<Overflow> {
     match reader.try_send(told) {
         Err(TrySendError::Full(told)) => Some(Overflow { reader: reader.clone(), told }),
-        // A dropped reader unsubscribes by itself, so a closed channel needs no handling.
+        // A closed channel means that the application dropped its `Subscription`. The drop already unsubscribes, so
+        // nothing is left to do here.
         Ok(()) | Err(TrySendError::Closed(_)) => None,
     }
 }

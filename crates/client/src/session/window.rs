@@ -4,7 +4,8 @@
 //!
 //! - Frames are sent in sequence order on every stream.
 //! - A frame is kept until its reply arrives.
-//! - `acknowledged` stays below the sequence number of every write (durable frame) that has no reply yet.
+//! - The client never acknowledges past an unanswered write (durable frame). For example, while write 5 has no reply,
+//!   `acknowledged` is at most 4.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,20 +13,21 @@ use bytes::Bytes;
 
 use super::ENVELOPE_BYTES;
 
-/// Limits on the frames and bytes queued beyond the window. A caller that sends further ahead without awaiting replies
-/// gets errors.
+/// Limits on the queue of frames that wait to be sent, in frames and in bytes. Once the queue is full, the session
+/// rejects further frames with an error.
 const MAX_QUEUED_FRAMES: usize = 16_384;
 const MAX_QUEUED_BYTES: usize = 64 << 20;
 
-/// Maximum frames and bytes that the cluster accepts before the client acknowledges replies.
+/// Maximum number and total size of write frames that a client may have in flight. A frame is in flight until the
+/// client has acknowledged the reply to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WindowLimits {
     pub frames: usize,
     pub bytes: usize,
 }
 
-/// Distinguishes writes (durable frames), which the cluster must apply exactly once, from frames that are safe to
-/// repeat. The client acknowledges only the replies to writes.
+/// Kind of a frame. `Durable` frames are writes, which the cluster must apply exactly once. `Transient` frames are safe
+/// to repeat. The client acknowledges only the replies to writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     Durable,
@@ -54,7 +56,8 @@ struct Pending<R> {
     reply: Option<R>,
 }
 
-/// The send window. `R` is the handle that receives a frame's reply.
+/// The frames of a session that wait to be sent or wait for a reply. `R` is the handle through which the caller
+/// receives a frame's reply.
 #[derive(Debug)]
 pub struct Window<R> {
     limits: WindowLimits,
@@ -62,15 +65,18 @@ pub struct Window<R> {
     acknowledged: u64,
     /// The latest `acknowledged` value that was sent to the cluster.
     told: u64,
-    /// Write frames in sequence order. The first one is still waiting for its reply; later ones may already have
-    /// theirs.
+    /// Write frames in sequence order. The first frame is still waiting for its reply. Later frames may already have
+    /// been answered.
     durable: VecDeque<Pending<R>>,
     transient: BTreeMap<u64, Pending<R>>,
-    /// Sequences that have not been sent on the current stream yet.
+    /// Sequence number and class of each frame that has not been sent on the current stream yet.
     unsent: VecDeque<(u64, FrameClass)>,
     unsent_bytes: usize,
-    /// Number and total size of the write frames that count against the window's limits: those sent on the current
-    /// stream, and those that were answered but cannot be acknowledged yet.
+    /// Number of write frames that count against the window's limits; `in_window_bytes` is their total size. A write
+    /// frame counts in two cases:
+    ///
+    /// - It was sent on the current stream and has no reply yet.
+    /// - It has a reply, but the client cannot acknowledge the reply until an earlier write is answered.
     in_window: usize,
     in_window_bytes: usize,
     highest_sent: u64,
@@ -97,7 +103,8 @@ impl<R> Window<R> {
         self.limits = limits;
     }
 
-    /// Assigns the next sequence to a frame and queues it. If the queue is full, returns the reply handle.
+    /// Assigns the next sequence number to a frame and queues the frame. If the send queue is full, fails and gives
+    /// `reply` back to the caller.
     pub fn enqueue(&mut self, class: FrameClass, body: Bytes, reply: R) -> Result<(), (Full, R)> {
         if self.unsent.len() >= MAX_QUEUED_FRAMES || self.unsent_bytes + body.len() > MAX_QUEUED_BYTES {
             return Err((Full, reply));
@@ -146,7 +153,8 @@ impl<R> Window<R> {
         Some(Outgoing { sequence, acknowledged: self.acknowledged, body })
     }
 
-    /// Records the reply to `sequence` and returns its reply handle, or `None` if it was already answered.
+    /// Records that the reply to frame `sequence` has arrived, and returns the handle through which the caller gets the
+    /// reply. Returns `None` if the frame is not waiting for a reply.
     pub fn answer(&mut self, sequence: u64) -> Option<R> {
         // Ignore replies to frames that this stream has not sent yet.
         if self.unsent.front().is_some_and(|(unsent, _)| sequence >= *unsent) {
@@ -180,7 +188,7 @@ impl<R> Window<R> {
         self.unsent_bytes = waiting.map(|frame| frame.body.len()).sum();
     }
 
-    /// The highest sequence that any stream has carried.
+    /// Returns the highest sequence number that the session has sent so far, on the current or an earlier stream.
     pub fn highest_sent(&self) -> u64 {
         self.highest_sent
     }
@@ -190,8 +198,8 @@ impl<R> Window<R> {
         self.durable.iter().any(|frame| frame.reply.is_some() && frame.sequence <= self.highest_sent)
     }
 
-    /// Returns the sequence number up to which replies can be acknowledged, and records it as sent. Returns `None` if
-    /// that number was already sent.
+    /// Returns the value for the next frame's `acknowledged` field, which tells the cluster which replies have arrived.
+    /// Returns `None` if the cluster already has this value. The caller must send the returned value.
     pub fn take_unsent_ack(&mut self) -> Option<u64> {
         (self.acknowledged > self.told).then(|| {
             self.told = self.acknowledged;
@@ -208,8 +216,9 @@ impl<R> Window<R> {
         self.durable.is_empty() && self.transient.is_empty()
     }
 
-    /// Drops all frames. Returns the reply handle of each unanswered frame, with a flag that is true if the cluster may
-    /// have applied the frame. That is the case for a write that was already sent.
+    /// Drops all frames, and returns a pair for each frame that had no reply. The pair holds the frame's reply handle,
+    /// and a flag that is true if the frame is a write that was already sent. The cluster may have applied such a
+    /// write.
     pub fn abandon(&mut self) -> Vec<(R, bool)> {
         self.unsent.clear();
         self.unsent_bytes = 0;
@@ -220,8 +229,10 @@ impl<R> Window<R> {
         durable.chain(transient).filter_map(|(reply, may_count)| Some((reply?, may_count))).collect()
     }
 
-    /// Finds a frame's index in `durable`. Sequence numbers there are consecutive unless other kinds of frames were
-    /// sent in between. So this first tries the offset from the first frame, and then falls back to binary search.
+    /// Returns the index in `durable` of the write frame with this sequence number.
+    ///
+    /// If the session sent only writes, `durable` has consecutive sequence numbers, and a subtraction gives the index.
+    /// Frames that are not writes leave gaps in the numbers, and the lookup falls back to binary search.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.durable.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

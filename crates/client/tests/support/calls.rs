@@ -85,7 +85,8 @@ impl QueueService for Service {
         state.cut_writes = state.cut_writes.saturating_sub(1);
         drop(state);
         self.cluster.seen.send_modify(|seen| seen.unary_writes += 1);
-        // Simulate a broken connection: the caller treats a status without a Conclave error reason as one.
+        // Simulate a broken connection. The caller treats any status that lacks a Conclave error reason as a connection
+        // failure.
         if cut { Err(Status::unavailable("connection reset")) } else { Ok(Response::new(response)) }
     }
 

@@ -1,7 +1,7 @@
 //! A fake cluster for client and gateway tests: hosts on real sockets, with one shard and one shared state.
 //!
-//! The shared state stands in for replication, while everything on the wire is real. Each host has its own runtime, so
-//! killing the host closes its sockets in the middle of whatever it was doing.
+//! The hosts share their state in memory instead of replicating it, but their gRPC traffic is real. Each host has its
+//! own tokio runtime. Killing a host shuts that runtime down, which closes the host's sockets abruptly.
 
 #[path = "calls.rs"]
 mod calls;
@@ -35,7 +35,8 @@ pub const PATIENCE: Duration = Duration::from_secs(20);
 #[derive(Default)]
 pub struct Cluster {
     state: Mutex<State>,
-    /// Publishes state that tests and hosts can wait on: items applied, current leader and number of GoAway requests.
+    /// Publishes values that tests and fake hosts can wait on. They include the number of applied items, the current
+    /// leader, and how often the test asked the hosts to send GoAway.
     seen: watch::Sender<Seen>,
 }
 
@@ -56,11 +57,12 @@ struct State {
     addresses: Vec<String>,
     hellos: Vec<v1::Hello>,
     calls: usize,
-    /// Once this many items were applied, hosts send no replies until `unmute` is called.
+    /// Number of applied items after which the hosts stop sending replies, until `unmute` is called.
     mute_after: Option<usize>,
-    /// Once this many items were applied, the leader drops the next frame and steps down.
+    /// Number of applied items after which the leader steps down. The leader discards the next frame that it receives.
     step_down_after: Option<usize>,
-    /// Number of upcoming unary writes that are applied but answered with a connection error.
+    /// Number of upcoming unary writes whose reply is lost. The host applies each of these writes, but returns a
+    /// connection error.
     cut_writes: usize,
     request_ids: BTreeMap<String, v1::SendItemsResponse>,
     /// The next consumer is refused with OVERLOADED.
@@ -99,7 +101,7 @@ impl Cluster {
         self.state.lock().mute_after = None;
     }
 
-    /// The leader steps down in favour of the next host once this many items were applied.
+    /// Makes the leader hand leadership to the next host once the cluster has applied `items` items.
     pub fn step_down_after(&self, items: usize) {
         self.state.lock().step_down_after = Some(items);
     }
@@ -118,14 +120,15 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.farewells += 1);
     }
 
-    /// Simulates that every session was resumed on another stream, which supersedes its current stream.
+    /// Simulates that another client has resumed every session. The fake hosts then refuse the original clients'
+    /// reconnects with SUPERSEDED.
     pub fn supersede_all_session_streams(&self) {
         for record in self.state.lock().sessions.values_mut() {
             record.attachment += 1;
         }
     }
 
-    /// Waits until `done` holds for the cluster's observed state.
+    /// Waits until `done` returns true for the fake cluster's counters, such as the number of applied items.
     pub async fn until(&self, done: impl Fn(&Seen) -> bool) {
         let mut seen = self.seen.subscribe();
         let waited = tokio::time::timeout(PATIENCE, seen.wait_for(done)).await;
@@ -149,7 +152,8 @@ impl Cluster {
         self.state.lock().calls
     }
 
-    /// Returns the number of stored results that clients have not acknowledged.
+    /// Returns the number of responses that the fake cluster keeps for retries. The cluster deletes a response once the
+    /// client has acknowledged it.
     pub fn stored_outcomes(&self) -> usize {
         self.state.lock().sessions.values().map(|record| record.outcomes.len()).sum()
     }
@@ -173,7 +177,7 @@ pub struct Host {
 }
 
 impl Host {
-    /// Starts the next host; they are numbered from 0.
+    /// Starts one more fake host. Hosts are numbered from 0 in the order in which they start.
     pub fn start(cluster: &Arc<Cluster>) -> Host {
         let mut state = cluster.state.lock();
         let number = state.addresses.len();
@@ -266,7 +270,8 @@ impl Service {
         Ok((session, attachment, welcome))
     }
 
-    /// Applies a send, or returns the stored result if it is a retry.
+    /// Applies a SendItems frame. If the client is resending a frame that was already applied, returns the earlier
+    /// response instead.
     fn send(&self, session: u64, frame: &v1::ClientFrame, request: v1::SendItemsRequest) -> Result<Body, Status> {
         let mut state = self.cluster.state.lock();
         let State { sessions, items, violations, .. } = &mut *state;
@@ -294,7 +299,8 @@ impl Service {
         Ok(Body::SendItems(response))
     }
 
-    /// Steps down and returns true if the item count set by `step_down_after` has been reached.
+    /// Makes this host give up leadership once the cluster has applied the number of items given to `step_down_after`.
+    /// Returns true if the host stepped down.
     fn step_down_if_item_count_reached(&self) -> bool {
         let mut state = self.cluster.state.lock();
         let applied = state.items.len();

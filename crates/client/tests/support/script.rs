@@ -55,7 +55,7 @@ impl Gateway {
         Gateway { address, sessions, follows, server }
     }
 
-    /// Accepts the next session stream and answers its Hello with Welcome.
+    /// Accepts the next session stream that a client opens, and answers the client's Hello frame with a Welcome frame.
     pub async fn welcome(&mut self) -> Attachment {
         let mut attachment = in_time(self.sessions.recv()).await.expect("a stream");
         let hello = attachment.next().await;
@@ -117,7 +117,8 @@ impl Attachment {
         in_time(self.replies.send(Err(Status::unavailable("the gateway goes away")))).await.expect("a living stream");
     }
 
-    /// Drains the client's half of the stream. Returns true if it ended cleanly and false if it was reset.
+    /// Reads and discards the client's frames until the client's half of the stream ends. Returns true if the client
+    /// ended the stream cleanly, and false if the client reset it.
     pub async fn ended(&mut self) -> bool {
         loop {
             match in_time(self.frames.message()).await {

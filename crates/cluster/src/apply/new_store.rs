@@ -1,13 +1,14 @@
-//! Handles a node that registers with an empty store after losing its previous one.
+//! Handles a node that registers with an empty store after losing its previous store.
 //!
-//! The lost replicas had voted and acknowledged entries, and an empty replica under the same id would have forgotten
-//! those promises. So each lost replica gets a new id, at the same position in its shard's replica list, and is rebuilt
-//! from its peers. Messages addressed to the old ids get no answer.
+//! The replicas in the lost store had cast Raft votes and acknowledged log entries. An empty replica under the same id
+//! would have forgotten both, which Raft does not allow. Each lost replica is therefore replaced by a replica with a
+//! new id, at the same position in the shard's replica list. The new replica gets its data from its peers. Raft
+//! messages addressed to the old ids get no answer.
 //!
-//! A shard that is still being created keeps its replica list until it is active. Its Raft group is initialized with
-//! the members in this list, and two initializations with different members would create two groups. So the initial
-//! members never change, and lost replicas are replaced once the group is known to have started. Until then the shard
-//! has acknowledged no write.
+//! A shard that is still being created is an exception: its replica list does not change until the shard is active.
+//! Hosts initialize the shard's Raft group from that list. If two hosts saw different lists, they would create two
+//! separate Raft groups. The shard's lost replicas are replaced when the shard becomes active, which means that its
+//! Raft group has started. A shard acknowledges no write before it is active.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ use conclave_types::{Epoch, NodeUuid, ReplicaId};
 use super::{LostGroup, MetaRefusal};
 use crate::table::{ClusterTable, Node, Replica, Shard, ShardState};
 
-/// Replaces all replicas that `node` held in store number `lost`.
+/// Handles the loss of `node`'s store number `lost`: gives new ids to the replicas that were in this store.
 pub(super) fn replace_lost_replicas(
     table: &mut ClusterTable,
     node: NodeUuid,
@@ -34,7 +35,8 @@ pub(super) fn replace_lost_replicas(
     Ok(())
 }
 
-/// Replaces the shard's replicas whose stores were lost. Increments the shard's epoch if any was replaced.
+/// Gives a new id to each of the shard's replicas whose store was lost. If any id changed, increments the shard's epoch
+/// (the version of its replica assignment).
 pub(super) fn replace_lost_shard_replicas(
     shard: &mut Shard,
     nodes: &BTreeMap<NodeUuid, Node>,

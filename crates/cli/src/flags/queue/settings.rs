@@ -23,22 +23,24 @@ pub struct SettingsArgs {
 /// Values in brackets are the defaults for a new queue.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Settings {
-    /// State, which controls whether the queue accepts and delivers items [new queue: active]
+    /// Whether the queue accepts and delivers items [new queue: active]
     #[arg(long, value_enum)]
     pub state: Option<QueueState>,
-    /// Lease duration if the receive does not specify one, 1s to 12h [new queue: 30s]
+    /// Lease duration for consumers that do not request one, 1s to 12h [new queue: 30s]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
     pub lease: Option<Duration>,
     /// Number of deliveries after which an item is dead-lettered, up to 1000; 0 for unlimited [new queue: 10]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(0..=i64::from(MAX_MAX_ATTEMPTS)))]
     pub max_attempts: Option<u32>,
-    /// Delay after an item's first failed delivery, doubled after each further failure, up to 12h [new queue: 0s]
+    /// Delay before an item is redelivered after its first failure, up to 12h; the delay doubles after each further
+    /// failure [new queue: 0s]
     #[arg(long, value_parser = duration::within(0..=MAX_BACKOFF_MS))]
     pub backoff: Option<Duration>,
-    /// Upper bound of the backoff, up to 12h [new queue: 1m]
+    /// Maximum delay before a failed item is redelivered, up to 12h [new queue: 1m]
     #[arg(long, value_parser = duration::within(0..=MAX_BACKOFF_MS))]
     pub max_backoff: Option<Duration>,
-    /// Time for which message ids are remembered, up to 168h (7 days); 0s disables deduplication [new queue: 5m]
+    /// Time for which the queue remembers each --message-id to skip duplicates, up to 168h (7 days); 0s disables
+    /// deduplication [new queue: 5m]
     #[arg(long, value_name = "DURATION", value_parser = duration::within(0..=MAX_DEDUPLICATION_WINDOW_MS))]
     pub deduplication_window: Option<Duration>,
     /// Maximum number of items in any state, 1 to 100000000 [new queue: 10000000]
@@ -59,7 +61,7 @@ pub struct Settings {
     /// Maximum number of deliveries leased to one consumer, up to 10000; 0 for no per-consumer limit [new queue: 0]
     #[arg(long, value_name = "COUNT", value_parser = in_flight(0))]
     pub max_in_flight_per_consumer: Option<u32>,
-    /// Dead-letter queue in the same room; '' for this queue's name followed by .dead [new queue: '']
+    /// Dead-letter queue in the same room; '' selects the default, such as jobs.dead for the queue jobs [new queue: '']
     #[arg(long, value_name = "QUEUE", value_parser = parse_optional_queue_name)]
     pub dead_letter_queue: Option<String>,
 }

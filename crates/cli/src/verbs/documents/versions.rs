@@ -26,7 +26,7 @@ pub async fn list(client: &Client, output: Output, target: &DocumentArgs) -> Res
 
 const COLUMNS: [&str; 6] = ["version", "change_time", "create_time", "author", "size_bytes", "label"];
 
-/// Returns a version's table row; automatic versions have no author.
+/// Returns the table row for a document version. A version that was saved automatically has no author.
 fn record(version: &v1::DocumentVersion) -> Vec<Value> {
     let times = [version.change_time, version.create_time].map(|time| json!(time.map(|time| time.to_string())));
     let author = if version.automatic { Value::Null } else { json!(version.author) };
@@ -40,7 +40,8 @@ pub async fn save(client: &Client, output: Output, target: &DocumentArgs, label:
     print::records(output, &["document", "version"], &[vec![json!(target.document.as_str()), json!(version)]])
 }
 
-/// Prints a diff: one line per change for table output, or the API's structure for JSON output.
+/// Prints the differences between two versions of a document. Table output has one line per change. JSON output has the
+/// structure of the API's response.
 pub async fn diff(client: &Client, output: Output, target: &DocumentArgs, from: u64, to: Option<u64>) -> Result<()> {
     let (from_version, to_version) = (from, to.unwrap_or_default());
     let request = v1::DiffDocumentRequest { name: name(target), from_version, to_version, ..Default::default() };

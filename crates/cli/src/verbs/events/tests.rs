@@ -121,8 +121,9 @@ fn list_of_entry_changes_names_each_change_and_shows_written_values() {
     assert_eq!((&printed[2]["change"], &printed[2]["entry"]), (&json!("expired"), &Value::Null));
 }
 
-/// Runs `print_event_stream` with the stop conditions `end` and returns how many stream elements it reads. The stream has four
-/// elements: a batch of two events, the `Live` marker, and two more such batches.
+/// Runs `print_event_stream` with the stop conditions `end`, and returns how many stream elements the function reads.
+/// The test stream has four elements: a batch, the `Live` (caught up) marker, and two more batches. Each batch holds
+/// two events.
 async fn taken(end: StopConditionArgs) -> usize {
     let batch = || UpdateKind::Events(EventBatch::of(&[message(b"a", v1::Lane::Durable), v1::Event::default()]));
     let live = || UpdateKind::Live(v1::Live::default());

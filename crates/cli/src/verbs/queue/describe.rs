@@ -175,7 +175,7 @@ fn overflow(overflow: Overflow) -> &'static str {
     }
 }
 
-/// Returns the queue's name without the room prefix, followed by `.dead`.
+/// Returns the name of a queue's default dead-letter queue, such as `jobs.dead` for `rooms/lab/queues/jobs`.
 fn default_dead_letter_queue(queue: &v1::Queue) -> String {
     let name = queue.name.split_once("/queues/").map_or(queue.name.as_str(), |(_, name)| name);
     format!("{name}.dead")
@@ -185,7 +185,8 @@ fn number_or_text_if_zero(number: u64, none: &str) -> String {
     if number == 0 { none.to_owned() } else { number.to_string() }
 }
 
-/// Converts a duration to milliseconds. A missing or out-of-range duration, which the cluster never sends, gives 0.
+/// Converts a duration to milliseconds. Returns 0 for a missing or out-of-range duration; the cluster never sends
+/// either.
 fn ms(duration: Option<&Duration>) -> u64 {
     duration.and_then(ms_of_duration).unwrap_or_default()
 }

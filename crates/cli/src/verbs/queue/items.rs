@@ -12,8 +12,8 @@ use crate::verbs::{body, print};
 const DELIVERY_COLUMNS: [&str; 7] = ["delivery", "send_time", "sender", "priority", "group", "headers", "body"];
 const ITEM_COLUMNS: [&str; 8] = ["item", "attempts", "send_time", "sender", "priority", "group", "standing", "body"];
 
-/// Renders received deliveries. Bodies are printed in full, because this may be the last chance to read them:
-/// acknowledged items are deleted.
+/// Formats received deliveries. Prints each body in full, because acknowledging an item deletes it and the user may not
+/// see the body again.
 pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String> {
     match output {
         Output::Json => print::document(&Value::Array(deliveries.iter().map(delivery_fields).collect())),
@@ -57,7 +57,7 @@ pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
     }
 }
 
-/// Formats one item. Unlike a list of items, the table shows the state and the whole body.
+/// Formats one item. Table output includes the item's state and whole body, which the table for several items omits.
 pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
     match output {
         Output::Json => print::document(&item_fields(item)),
@@ -81,7 +81,7 @@ pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
     }
 }
 
-/// Returns the header row of `tail --ack`.
+/// Returns the column headings that `queue tail --ack` prints.
 pub fn tail_delivery_header_row() -> String {
     format_tail_row("DELIVERY", "SEND TIME", "SENDER", "BODY")
 }
@@ -97,12 +97,12 @@ pub fn format_tail_delivery(output: Output, delivery: &v1::Delivery) -> String {
     }
 }
 
-/// Returns the header row of `tail` without `--ack`.
+/// Returns the column headings that `queue tail` prints when run without `--ack`.
 pub fn tail_item_header_row() -> String {
     format_tail_row("ITEM", "SEND TIME", "SENDER", "BODY")
 }
 
-/// Formats one item as a line of `tail` without `--ack`.
+/// Formats one item as the line that `queue tail` prints when run without `--ack`.
 pub fn format_tail_item(output: Output, item: &v1::QueueItem) -> String {
     match output {
         Output::Json => item_fields(item).to_string(),
@@ -114,7 +114,8 @@ pub fn format_tail_item(output: Output, item: &v1::QueueItem) -> String {
     }
 }
 
-/// Formats a row with fixed widths that fit typical values, because later rows of a stream are not known yet.
+/// Formats a table row with fixed column widths that fit typical values. Rows are printed as items arrive, so the
+/// widths cannot be computed from all rows.
 fn format_tail_row(delivery: &str, time: &str, sender: &str, body: &str) -> String {
     format!("{delivery:<10}  {time:<24}  {sender:<12}  {body}").trim_end().to_owned()
 }

@@ -85,7 +85,7 @@ pub async fn stats(client: &Client, output: Output, stats: &StatsArgs) -> Result
 /// Prints the statistics at each interval, as one JSON object per line or as a block of text.
 async fn watch_stats(client: &Client, output: Output, stats: &StatsArgs) -> Result<()> {
     let mut ticks = interval(stats.interval);
-    // Do not catch up on missed ticks.
+    // If a request takes longer than the interval, do not follow it with a burst of requests for the missed ticks.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;

@@ -25,7 +25,7 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
             Ok(response) => sent.extend(rows(count, &response)),
             Err(error) if sent.is_empty() => return Err(error.into()),
             Err(error) => {
-                // Print the items that were already sent before returning the error.
+                // Earlier calls succeeded. Print the items of those calls first, and then return the error.
                 print::records(output, &COLUMNS, &sent)?;
                 return Err(Error::from(error).context(format!("item {} of those given", sent.len() + 1)));
             }
@@ -34,7 +34,8 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
     print::records(output, &COLUMNS, &sent)
 }
 
-/// Builds the items: positional texts first, then those from the payload flags.
+/// Builds the items to send. Items from positional arguments come first, followed by items from `--json`, `--text` and
+/// `--file`.
 fn items(send: SendArgs) -> Result<Vec<v1::NewItem>> {
     let mut contents: Vec<Content> = send.texts.into_iter().map(payload::text).collect();
     contents.extend(payload::read(send.payload)?);
@@ -75,8 +76,10 @@ fn calls(items: Vec<v1::NewItem>) -> Vec<Vec<v1::NewItem>> {
     calls
 }
 
-/// Returns one row per sent item, with the item's position in the queue. A duplicate normally has no position. If all
-/// items are duplicates, the response reports a position for the first one.
+/// Returns one output row per sent item, with the item's position in the queue.
+///
+/// A duplicate item is not added to the queue, so its row normally has no position. The exception is a call in which
+/// all items are duplicates: the first row then shows the position of the earlier item that was duplicated.
 fn rows(count: usize, response: &v1::SendItemsResponse) -> Vec<Vec<Value>> {
     let told = |index: usize| response.duplicates.len() == count && index == 0;
     let mut next = response.first_item;

@@ -53,8 +53,8 @@ pub async fn cancel(client: &Client, output: Output, target: &QueueArgs, items: 
     print::records(output, &["item", "result"], &cancelled(&items, &results))
 }
 
-/// Acknowledges printed deliveries. If a delivery is stale (its lease was lost), only prints a warning, because its
-/// item will be redelivered.
+/// Acknowledges the deliveries that the command has printed. A delivery whose lease has already ended causes a warning
+/// instead of an error, because the queue will deliver the item again.
 pub async fn ack_printed(client: &Client, parent: &str, printed: &[v1::Delivery]) -> Result<()> {
     let printed: Vec<v1::DeliveryId> = printed.iter().filter_map(|delivery| delivery.id).collect();
     for deliveries in printed.chunks(MAX_BATCH_ITEMS) {
@@ -74,7 +74,8 @@ fn ids(deliveries: &[DeliveryId]) -> Vec<v1::DeliveryId> {
     deliveries.iter().map(|id| v1::DeliveryId { item: id.item, attempt: id.attempt }).collect()
 }
 
-/// Returns a result row for each delivery; `done` is the label for a success.
+/// Returns one output row per delivery, with the result of acknowledging, nacking or extending the delivery. `done` is
+/// the text to show on success.
 fn settled(deliveries: &[DeliveryId], results: &[i32], done: &str) -> Vec<Vec<Value>> {
     let word = |result: i32| match Settled::try_from(result) {
         Ok(Settled::Acked) => done,

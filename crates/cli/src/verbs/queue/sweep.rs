@@ -1,11 +1,12 @@
-//! Moves or purges all items of a queue by repeated calls, one batch per call. Such a series of calls is a sweep.
+//! Moves or purges all items of a queue by repeated calls, one batch per call. This file calls the whole series of
+//! calls a sweep.
 //!
 //! ```text
 //! call ──items remain──► call … ──goal reached, no progress, or queue empty──► end
 //! ```
 //!
-//! The first reply reports how many items the queue holds, and that number becomes the goal. Items sent later do not
-//! raise the goal, so a busy sender cannot keep the command running forever.
+//! The first reply reports how many items the queue holds. The sweep stops after that many items, which is its goal.
+//! Items sent after the first reply do not raise the goal, so a busy sender cannot keep the command running forever.
 
 use std::time::Duration;
 
@@ -42,8 +43,8 @@ pub async fn move_items(
     let swept = sweep("moved", Sweep::new(max, MAX_BATCH_ITEMS as u32), call).await?;
     if to.is_none() && swept.done == 0 {
         let request = v1::GetQueueStatsRequest { name: name(source), ..Default::default() };
-        // Ignore errors, because the statistics are needed only for a hint. A token that may redrive dead letters may
-        // lack the right to read statistics.
+        // Ignore errors, because the statistics are needed only for a hint. The user's token may allow moving dead
+        // letters but not reading statistics.
         let stats = client.get_queue_stats(request).await.ok().and_then(|response| response.stats);
         if let Some(hint) = dead_letter_hint(source, stats.unwrap_or_default(), swept.left) {
             eprintln!("{hint}");
@@ -52,8 +53,8 @@ pub async fn move_items(
     print::records(output, &["moved", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// Returns a hint for the user after a redrive moved nothing. For example, the hint names the dead-letter queue if the
-/// user gave the source queue instead.
+/// Returns a hint for the user when `queue redrive` found no dead letters to move. For example, if the user named
+/// `jobs` instead of `jobs.dead`, the hint suggests `jobs.dead`.
 fn dead_letter_hint(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
     let QueueArgs { room, queue } = source;
     let v1::QueueStats { dead_letter_queue, dead_count, .. } = stats;
@@ -77,7 +78,8 @@ pub async fn purge(client: &Client, output: Output, target: &QueueArgs, max: Opt
     print::records(output, &["purged", "remaining"], &[vec![json!(swept.done), json!(swept.left)]])
 }
 
-/// Repeats `call` until all items are moved or purged. `word` is the verb for progress messages, such as "moved".
+/// Repeats `call`, which moves or purges one batch of items, until no more items are to be processed. `word` is the
+/// verb for progress messages, such as "moved".
 async fn sweep(
     word: &str,
     mut sweep: Sweep,
@@ -98,14 +100,15 @@ async fn sweep(
     Ok(Step { done: sweep.done, left: sweep.left })
 }
 
-/// Number of items that one call processed, and number remaining.
+/// Result of one move or purge call: the number of items processed, and the number left in the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Step {
     done: u64,
     left: u64,
 }
 
-/// Progress of a move or purge, and the number of items at which it ends.
+/// Progress of a command that moves or purges items in batches. `goal` is the total number of items after which the
+/// command stops.
 #[derive(Debug)]
 struct Sweep {
     goal: u64,
@@ -146,9 +149,13 @@ mod tests {
 
     use super::*;
 
-    /// Simulates moving all items out of a queue. The queue starts with `there` items and gains `sent` items during
-    /// each call, and one call moves at most `a_call` items. Returns the totals and the number of items that each call
-    /// requested.
+    /// Simulates moving all items out of a queue.
+    ///
+    /// - `there`: number of items in the queue at the start.
+    /// - `sent`: number of items that arrive during each call.
+    /// - `a_call`: maximum number of items that one call moves.
+    ///
+    /// Returns the final counts of moved and remaining items, and the number of items that each call requested.
     async fn swept(max: Option<u64>, mut there: u64, sent: u64, a_call: u64) -> (Step, Vec<u32>) {
         let mut asked = Vec::new();
         let call = async |ask: u32| {
@@ -164,16 +171,16 @@ mod tests {
     async fn bulk_move_ends_when_the_queue_is_empty() {
         assert_eq!(swept(None, 0, 0, 128).await, (Step { done: 0, left: 0 }, vec![128]));
         assert_eq!(swept(None, 300, 0, 128).await, (Step { done: 300, left: 0 }, vec![128, 128, 44]));
-        // A call may move fewer items than requested, as happens with large items. Here it moves 4 of 6, and a second
-        // call requests the other 2.
+        // A call may move fewer items than requested, as happens with large items. Here the first call moves 4 of the
+        // queue's 6 items, and the second call requests the remaining 2.
         assert_eq!(swept(None, 6, 0, 4).await, (Step { done: 6, left: 0 }, vec![128, 2]));
     }
 
     #[tokio::test]
     async fn bulk_move_ends_although_new_items_keep_arriving() {
         let (step, asked) = swept(None, 200, 100, 128).await;
-        // The 100 items that arrive during the first call are moved along with the initial 200. Items that arrive later
-        // are not.
+        // The first reply counts the initial 200 items plus the 100 that arrived during the first call. The move stops
+        // after these 300 items, although more have arrived.
         assert_eq!((step.done, asked), (300, vec![128, 128, 44]));
     }
 

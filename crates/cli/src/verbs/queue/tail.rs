@@ -1,7 +1,8 @@
 //! Implements `queue tail --ack`: receives items as they arrive, prints them and acknowledges them.
 //!
-//! Without `--max` it uses a consumer stream. With `--max` it uses receive calls, because a stream prefetches items,
-//! and prefetched items that are never printed would count as delivery attempts.
+//! Without `--max`, the command reads items from a ConsumeItems stream. With `--max`, the command makes ReceiveItems
+//! calls instead. A stream would prefetch more than `--max` items, and each extra item would use up a delivery attempt
+//! without being printed.
 
 use std::pin::pin;
 
@@ -71,8 +72,8 @@ fn consumer(tail: &TailArgs) -> String {
     tail.consumer.as_ref().map(ToString::to_string).unwrap_or_default()
 }
 
-/// Prints and acknowledges deliveries until `next` returns no more or `max` have been printed. `next` is called with
-/// the number of deliveries that remain until `max`.
+/// Fetches deliveries by calling `next`, prints them and acknowledges them. Stops after `max` deliveries, or when
+/// `next` returns `None`. The argument of `next` is the number of deliveries still to print.
 async fn follow(
     output: Output,
     max: u64,
@@ -102,7 +103,8 @@ fn deliveries(kind: UpdateKind) -> Result<Vec<v1::Delivery>> {
     };
     let delivery = |event: v1::Event| match event.kind {
         Some(Kind::Delivery(delivery)) => Some(delivery),
-        // Ignore other event kinds, which a later version may send.
+        // Ignore events that are not deliveries. A newer server may send kinds of events that this client does not
+        // know.
         _ => None,
     };
     Ok(events.into_iter().filter_map(delivery).collect())

@@ -1,7 +1,9 @@
-//! Implements `queue tail` without `--ack`: polls the ready items and prints new ones without receiving them.
+//! Implements `queue tail` without `--ack`: polls the list of items that are ready for delivery, and prints the new
+//! items without receiving them.
 //!
-//! An item that arrives and is received between two polls is never shown. Each poll reads all pages, because a new item
-//! can sort before older ones if it has a higher priority or was requeued.
+//! The command never shows an item that arrives and is taken by a consumer between two polls. Each poll reads all pages
+//! of the list, because a new item is not always at the end. A requeued item, or an item with a higher priority, can be
+//! listed before older items.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -17,7 +19,8 @@ use crate::flags::{Output, TailArgs};
 use crate::roles::shutdown_signal;
 use crate::verbs::print;
 
-/// Minimum pause between polls. If the previous poll took longer, the pause is as long as that poll.
+/// Minimum pause between two polls of the queue. After a poll that took longer than this minimum, the command pauses
+/// for as long as the poll took.
 const PAUSE: Duration = Duration::from_millis(500);
 
 pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()> {
@@ -39,7 +42,8 @@ pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()>
     }
 }
 
-/// Prints the new items of each page, until the pages end or `max` items have been printed.
+/// Polls pages of the queue's items by calling `look`, and prints the items that the previous poll did not list. Stops
+/// after `max` items, or when `look` returns `None`.
 async fn follow(
     output: Output,
     max: Option<u64>,
@@ -59,12 +63,12 @@ async fn follow(
     Ok(())
 }
 
-/// Polling state: the next page, and the items seen so far.
+/// State of the polling loop: the token of the next page to read, and the items seen so far.
 #[derive(Debug, Default)]
 struct PollState {
     page_token: String,
-    /// Item number and attempt count of each item that the previous poll found. A requeued item has a higher attempt
-    /// count, so it is printed again.
+    /// Item number and attempt count of each item that the previous poll found. An item that returns to the queue after
+    /// a failed delivery has a higher attempt count. The item therefore counts as new, and is printed again.
     before: HashSet<(u64, u32)>,
     found: HashSet<(u64, u32)>,
 }
@@ -105,8 +109,8 @@ mod tests {
         assert_eq!(new_items(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
         assert_eq!(new_items(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
         assert_eq!(new_items(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
-        // The next poll returns two pages. In the poll after it, the new item 6 is listed before the known items and
-        // must still be reported.
+        // Each of the next two polls returns two pages. The second poll lists the new item 6 before the known items,
+        // and item 6 must still be reported.
         assert_eq!(new_items(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
         assert_eq!(new_items(&[(5, 0)], ""), (vec![5], String::new()));
         assert_eq!(new_items(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));

@@ -12,15 +12,16 @@ use crate::verbs::{body, print};
 /// The entries of all pages of a listing.
 pub struct Listing {
     pub entries: Vec<v1::Entry>,
-    /// The room's revision when the first page was read. Every change that the listing lacks has a later revision.
+    /// The room's revision when the first page was read. The listing includes all changes up to this revision.
     pub revision: u64,
-    /// True if an entry under the prefix may have changed between the first page and the last.
+    /// True if a write may have changed the listed key range while the pages were being read.
     pub changed: bool,
     /// True if the entries were read without their values and headers.
     pub keys_only: bool,
 }
 
-/// Renders one entry. Unlike a listing, the table shows all fields and the whole value.
+/// Formats one state entry. Table output shows all fields and the whole value, whereas the table of `state list`
+/// shortens entries.
 pub fn entry(output: Output, entry: &v1::Entry) -> Result<String> {
     if output == Output::Json {
         return print::document(&entry_fields(entry));
@@ -56,7 +57,8 @@ pub fn listing(output: Output, listing: &Listing) -> Result<String> {
     Ok(print::table(&columns, &entries.iter().map(row).collect::<Vec<_>>()))
 }
 
-/// Renders the `fields` of a write's response, followed by the previous entry if `--previous` asked for it.
+/// Formats the response to a write, given as `fields`. With `--previous`, also shows the entry as it was before the
+/// write.
 pub fn write_result(
     output: Output,
     mut fields: Vec<(&str, Value)>,
@@ -117,7 +119,8 @@ pub fn entry_summary(entry: &v1::Entry) -> String {
     format!("{}  {}", entry.key, body::excerpt(&entry.value))
 }
 
-/// Returns a change as a JSON object, whose `entry` is null unless the entry was written.
+/// Returns a change of a state entry as a JSON object. The object's `entry` field is null if the entry was deleted or
+/// has expired.
 pub fn change_fields(change: &v1::EntryChange) -> Value {
     json!({"change": change_label(change.kind()), "key": change.key, "entry": change.entry.as_ref().map(entry_fields)})
 }

@@ -16,14 +16,16 @@ pub async fn run(client: &Client, output: Output, given: &StateLimitsArgs) -> Re
         Some(limits) => {
             let update = v1::UpdateStateLimitsRequest { parent, limits: Some(limits), ..Default::default() };
             client.update_state_limits(update).await?;
-            // The two calls need different scopes, so the second may fail although the first has succeeded.
+            // Updating and reading the limits need different token scopes. The read can therefore fail after a
+            // successful update.
             client.describe_state(describe).await.context("the limits were changed, but cannot be shown")?
         }
     };
     print::text(&format::size_and_limits(output, &described)?)
 }
 
-/// Returns the limits that the flags give, or `None` without flags. The API leaves a limit of 0 unchanged.
+/// Returns the limits to send in an update request, or `None` if no limit flag was given. An omitted flag becomes 0,
+/// which tells the server to keep the current limit.
 fn limits_to_change(given: &StateLimitsArgs) -> Option<v1::StateLimits> {
     let limits = v1::StateLimits {
         max_entries: given.max_entries.unwrap_or_default(),

@@ -19,7 +19,7 @@ pub async fn get(client: &Client, output: Output, get: &GetEntryArgs) -> Result<
     let entry = client.get_entry(request).await?.entry.context("the answer has no entry")?;
     match get.field {
         None => print::text(&format::entry(output, &entry)?),
-        // A terminal would execute the control characters in a value.
+        // Replace control characters in the value, because a terminal would interpret them as commands.
         Some(EntryField::Value) if std::io::stdout().is_terminal() => print::line(&body::line(&entry.value)),
         Some(EntryField::Value) => print::bytes(&entry.value),
         Some(EntryField::Revision) => print::line(&entry.revision.to_string()),

@@ -186,7 +186,7 @@ worker-2  12      2023-11-14T22:13:27Z
 fn queue_stats_print_as_an_object_in_json_output() {
     let mut fields = stats_fields(&response());
     let all = fields.as_object_mut().expect("an object");
-    // The statistics include all of the queue's own fields, unchanged.
+    // The JSON of the statistics must contain every field of the queue's own JSON, with the same value.
     for (name, value) in queue_fields(&queue()) {
         assert_eq!(all.remove(&name), Some(value), "{name}");
     }
