@@ -19,7 +19,7 @@ const SEEDS_FOR_ALL_KINDS: usize = 40;
 const OPERATIONS: [&str; 6] =
     ["get queue", "list queues", "list documents", "add to entry", "delete entry", "list entries"];
 
-/// Returns the operations that must be acknowledged at least once in a sweep.
+/// Returns the operations that the cluster must acknowledge at least once across all seeds.
 fn operations() -> impl Iterator<Item = &'static str> {
     OPERATIONS.into_iter().chain(RareCall::KINDS)
 }
@@ -35,7 +35,7 @@ pub struct Summary {
     pub simulated: Duration,
     pub took: Duration,
     pub faults: BTreeMap<String, u64>,
-    /// Operation counts by kind: acknowledged, rejected, and with unknown outcome.
+    /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
     pub state_events: BTreeMap<String, u64>,
     /// Per cluster size: number of runs, simulated seconds and real seconds.
@@ -93,8 +93,8 @@ impl Summary {
             missing.push("no seed was played".to_owned());
         }
         if options.expiries.is_some() {
-            // Each run that tests lease expiry checks by itself that enough happened, so no check across all runs is
-            // needed.
+            // Runs that test lease expiry need no coverage check across seeds. Each of these runs already checks that
+            // it had enough expired leases and leader changes.
             return missing;
         }
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
@@ -115,7 +115,8 @@ impl Summary {
         self.seeds - self.violations - self.without_evidence - self.harness
     }
 
-    /// Returns the number of failed seeds, plus one if the sweep's coverage is insufficient.
+    /// Returns the number of failed seeds. Counts one more failure if a required fault or operation occurred in no
+    /// seed.
     pub fn failed(&self) -> usize {
         self.violations + self.without_evidence + self.harness + usize::from(!self.missing.is_empty())
     }

@@ -51,7 +51,7 @@ impl Demand {
     /// the common ones.
     pub const RARE: [&str; 6] = ["post again", "nack", "reject", "extend", "put entry", "get entry"];
 
-    /// Queue events that a run must observe. Each has the same minimum count as the operations in `Demand::RARE`.
+    /// Queue events that a run must observe. To pass, a run needs at least `Demand::operations / 20` of each event.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
     /// Events of key-value state that a run must observe, as often as the queue events.
@@ -76,7 +76,8 @@ impl Demand {
         self
     }
 
-    /// Describes the operations that are below their minimum. Can be called while the run is in progress.
+    /// Returns a message for each kind of operation that was acknowledged less often than required. Can be called while
+    /// the run is in progress.
     pub fn missing_operations(&self, tally: &Tally) -> Vec<String> {
         let usual = Demand::KINDS.map(|kind| (kind, self.operations));
         let rare = Demand::RARE.map(|kind| (kind, self.operations.div_ceil(20)));

@@ -1,4 +1,4 @@
-//! Reads all selected entries at one revision, one part at a time.
+//! Reads all watched state entries at one revision, one part at a time.
 //!
 //! The parts come from one snapshot of the store, which keeps RocksDB from dropping overwritten data. The snapshot is
 //! therefore released if the watcher stops reading or reads for too long. The watcher then gets a new one.
@@ -29,7 +29,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(60);
 /// Longest time for which the store's snapshot is held. It allows 1 GiB of entries to be read at 300 KB/s.
 const TOTAL_LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// A snapshot of the store and the time of its release; `None` once it is released.
+/// A RocksDB snapshot and the time at which it will be released; `None` after the release.
 type Held = Mutex<Option<(Arc<dyn EngineView>, Instant)>>;
 
 pub struct Snapshot {
