@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn elections_counts_each_shard_once_by_its_highest_term() {
+    fn election_count_is_the_total_increase_of_each_shards_highest_term() {
         let host =
             |terms: [u64; 2]| Counters { terms: BTreeMap::from([(0, terms[0]), (1, terms[1])]), ..Default::default() };
         let before = [host([1, 4]), host([1, 4]), host([1, 3])];

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_failover_passes_but_two_or_a_slow_median_fail() {
+    fn check_allows_one_slow_failover_but_not_two_or_a_slow_median() {
         let mut evidence = Evidence::default();
         for took in [1_700, 3_300, 1_500, 1_600] {
             evidence.failover(Duration::from_millis(took));
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn report_shows_the_latest_value_of_a_fact_and_event_counts() {
+    fn report_lists_event_counts_and_the_latest_value_set_for_each_name() {
         let mut evidence = Evidence::default();
         evidence.fact("seed", 1);
         evidence.fact("seed", 7);

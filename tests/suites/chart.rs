@@ -269,8 +269,8 @@ fn chart_dashboards_equal_those_in_the_deploy_folder() -> Result<()> {
 }
 
 #[test]
-fn an_upgrade_that_reuses_the_values_of_the_first_release_renders() -> Result<()> {
-    let Some(kit) = kit("an_upgrade_that_reuses_the_values_of_the_first_release_renders") else { return Ok(()) };
+fn chart_renders_when_helm_upgrade_reuses_values_of_the_first_release() -> Result<()> {
+    let Some(kit) = kit("chart_renders_when_helm_upgrade_reuses_values_of_the_first_release") else { return Ok(()) };
     // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
     // unset, because it ignores the new chart's defaults and uses the old chart's.
     let later = [
@@ -386,8 +386,8 @@ fn options() -> Result<BTreeSet<String>> {
 }
 
 #[test]
-fn chart_options_match_the_options_of_the_binary() -> Result<()> {
-    let Some(kit) = kit("chart_options_match_the_options_of_the_binary") else { return Ok(()) };
+fn chart_sets_only_known_options_and_covers_all_needed_ones() -> Result<()> {
+    let Some(kit) = kit("chart_sets_only_known_options_and_covers_all_needed_ones") else { return Ok(()) };
     let manifests = kit.read(&golden("everything"))?;
     let mut set = BTreeSet::new();
     for name in ["host", "gateway"] {

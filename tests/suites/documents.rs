@@ -103,12 +103,12 @@ async fn check_yjs_and_pycrdt_read_text(cluster: &Cluster, room: &str, end: &str
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_paper_typed_into_a_document_survives_a_leader_kill() {
+async fn replayed_editing_trace_of_a_paper_survives_a_leader_kill() {
     type_and_compare("paper", by_one_author(trace::load("automerge-paper", 40_000).expect("a trace"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn source_code_typed_into_a_document_survives_a_leader_kill() {
+async fn replayed_editing_trace_of_source_code_survives_a_leader_kill() {
     type_and_compare("component", by_one_author(trace::load("sveltecomponent", 18_000).expect("a trace"))).await;
 }
 

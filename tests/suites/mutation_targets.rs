@@ -203,9 +203,9 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
 /// Catches the planted bug in which a restarted leader continues to lead in its old term. The test sets a long election
 /// timeout, so that the killed leader is back before its leader lease ends.
 #[test]
-fn a_restarted_leader_never_leads_its_old_term() {
+fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
-    with_faults("a_restarted_leader_never_leads_its_old_term", plain(), &slow, async |site| {
+    with_faults("a_restarted_leader_does_not_resume_leading_in_its_old_term", plain(), &slow, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(5).await?;
         let leader = site.cluster().leader_of(ROOM).await?;

@@ -125,7 +125,7 @@ impl Terminal {
 }
 
 #[tokio::test]
-async fn the_commands_printed_by_dev_run_successfully() -> Result<()> {
+async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
     within(async {
         let dev = Dev::start(&["--ephemeral"]).await?;
         ensure!(dev.folder.exists(), "{} does not exist", dev.folder.display());
@@ -161,7 +161,7 @@ async fn the_commands_printed_by_dev_run_successfully() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_data_folder_survives_restarts_and_refuses_other_clusters() -> Result<()> {
+async fn data_survives_a_restart_and_a_host_of_another_cluster_refuses_the_folder() -> Result<()> {
     within(async {
         let folder = TempDir::new()?;
         let data = folder.path().join("data");
@@ -220,7 +220,7 @@ async fn check_other_cluster_refuses_folder(data: &Path) -> Result<()> {
 }
 
 #[tokio::test]
-async fn dev_with_one_host_sends_and_receives_items() -> Result<()> {
+async fn conclave_dev_with_one_host_can_send_and_receive_items() -> Result<()> {
     within(async {
         let dev = Dev::start(&["--ephemeral", "--hosts", "1", "--shards", "4"]).await?;
         dev.run(&["rooms", "create", "small"]).await?;

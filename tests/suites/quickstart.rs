@@ -206,7 +206,7 @@ async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
 }
 
 #[tokio::test]
-async fn the_state_commands_and_recipes_print_the_documented_output() -> Result<()> {
+async fn commands_in_the_room_state_docs_print_the_documented_output() -> Result<()> {
     within(async {
         let program = std::path::absolute(binary()?)?;
         let cluster = start_cluster(&program)?;

@@ -22,11 +22,11 @@ const CLIENTS: usize = 4;
 const ITEM_BYTES: usize = 64 << 10;
 
 #[test]
-fn a_slow_disk_causes_no_election_and_no_unknown_outcome() {
+fn slow_disks_cause_no_election_and_no_failed_send() {
     let switches = tempfile::tempdir().expect("a folder");
     let switch = switches.path().join("slow");
     let point = format!("log-synced:{SLOWER_MS}:{}", switch.display());
-    let name = "a_slow_disk_causes_no_election_and_no_unknown_outcome";
+    let name = "slow_disks_cause_no_election_and_no_failed_send";
     with_faults(name, Layout::plain(3, 4), &[("CONCLAVE_SLOW_POINT", &point)], async |site| {
         let client = site.cluster().client_with_room("sender", ROOM).await?;
         send(&client, Instant::now()).await?;

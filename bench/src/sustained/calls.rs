@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn call_repeats_an_overloaded_call_and_counts_its_delay_as_latency() {
+    async fn overloaded_call_is_retried_and_the_retry_delay_counts_as_latency() {
         let overloaded = Failure::Overloaded(Duration::from_millis(300));
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (1, 1, 0));
@@ -222,14 +222,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn call_gives_up_when_the_retry_delay_passes_the_deadline() {
+    async fn call_is_abandoned_if_its_retry_would_start_after_the_deadline() {
         let overloaded = Failure::Overloaded(Duration::from_secs(20));
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (0, 1, 1));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn call_does_not_repeat_an_unknown_outcome() {
+    async fn call_with_unknown_outcome_is_not_retried() {
         let unknown = Failure::OutcomeUnknown("the leader was lost".to_owned());
         let calls = outcome([Err(unknown), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.unknown), (0, 1));

@@ -248,7 +248,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn due_after_keeps_the_rate_over_an_hour() {
+    fn call_schedule_does_not_drift_over_an_hour() {
         assert_eq!(due_after(0, 700.0), Duration::ZERO);
         assert_eq!(due_after(7, 700.0), Duration::from_millis(10));
         assert_eq!(due_after(3_600 * 700, 700.0), Duration::from_secs(3_600));
@@ -267,7 +267,7 @@ mod tests {
     const BATCH: Batch = Batch { items: 1, item_bytes: 8 };
 
     #[tokio::test(start_paused = true)]
-    async fn run_in_a_closed_loop_makes_one_call_at_a_time_for_each_client() {
+    async fn closed_loop_phase_keeps_one_call_in_flight_per_client() {
         let plan = Plan { batch: BATCH, length: Duration::from_secs(25), pace: Pace::Closed };
         let (phase, clients) = run(vec![Slow, Slow], plan, |_| ControlFlow::Continue(())).await.unwrap();
         assert_eq!((phase.calls.acknowledged, clients.len(), phase.intervals.len()), (2 * 25, 2, 3));
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn send_counts_latency_from_the_time_a_call_was_due() {
+    async fn call_latency_is_measured_from_the_scheduled_start_time() {
         let begun = Instant::now();
         let shared = Shared::new(BATCH, begun + Duration::from_secs(60));
         let (give, dues) = mpsc::channel(2);
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn calls_not_started_by_the_catch_up_deadline_count_as_unsent() {
+    async fn scheduled_calls_that_do_not_start_before_time_runs_out_count_as_unsent() {
         let begun = Instant::now();
         let shared = Shared::new(BATCH, begun);
         let (give, dues) = mpsc::channel(8);
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn run_ends_early_for_the_first_reason_given() {
+    async fn phase_ends_early_when_the_interval_callback_asks_to_stop() {
         let plan = Plan { batch: BATCH, length: Duration::from_secs(1_000), pace: Pace::Closed };
         let (phase, _) = run(vec![Slow], plan, |_| ControlFlow::Break("full".to_owned())).await.unwrap();
         assert_eq!(phase.ended_early.as_deref(), Some("full"));

@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn long_option_extends_durations_unless_overridden() {
+    fn long_flag_lengthens_workloads_unless_a_duration_is_set_explicitly() {
         let lengths = |is_long, set| Work::all().map(|work| work.length(is_long, set).as_secs()).collect::<Vec<_>>();
         assert_eq!(lengths(false, None), [180, 180, 180, 180, 180, 180, 900]);
         assert_eq!(lengths(true, None), [600, 600, 600, 3_600, 600, 600, 900]);

@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_is_exact_unless_it_ends_in_a_star() {
+    fn path_pattern_matches_exactly_unless_it_ends_in_a_star() {
         let claims = syncing(&[("notes", false), ("a*b", false), ("log/2*", false)]);
         for text in ["notes", "a*b", "log/2", "log/2024/x"] {
             assert!(claims.may_edit(&path(text)), "{text}");
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn sync_rights_can_grant_all_documents_or_none() {
+    fn document_rights_can_grant_all_documents_or_none() {
         let all = claims(AccessibleRooms::All, Rights { sync: PathRights::All, ..Default::default() });
         assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_any_document());
         let none = syncing(&[]);

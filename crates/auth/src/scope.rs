@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn messaging_and_sync_sections_round_trip() {
+    fn messaging_and_document_rights_round_trip_through_json() {
         let rights = rights(
             r#"{"messaging": {"broadcast": false, "read": false},
                 "sync": {"paths": [{"path": "a", "read_only": true}, {"path": "b/*"}]}}"#,
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn all_sync_rights_round_trip_through_json() {
+    fn every_form_of_document_rights_round_trips_through_json() {
         let some = vec![GrantedPath { pattern: "a*".into(), read_only: true }];
         for sync in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
             let rights = Rights { sync, ..Default::default() };
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn scope_with_invalid_queue_name_gives_no_rights() {
+    fn api_grant_with_an_invalid_queue_name_is_rejected() {
         let scope: ApiScope = serde_json::from_str(r#"{"queues": {"send": ["a/b"]}}"#).expect("a scope");
         assert_eq!(scope.rights(), None);
     }

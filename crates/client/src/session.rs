@@ -264,7 +264,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn thousand_ready_replies_all_complete_in_one_poll() {
+    async fn polling_1000_ready_replies_completes_all_without_yielding() {
         let reply = |_| {
             let (reply, receiver) = oneshot::channel();
             refuse(reply, ClientError::closed());

@@ -71,7 +71,7 @@ fn status(reason: ErrorReason) -> Body {
 }
 
 #[tokio::test]
-async fn resume_sends_participant_then_subscriptions_then_unanswered_frames() {
+async fn reconnect_restores_participant_and_subscriptions_before_resending_unanswered_frames() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     attach(&session, &mut first, "user").await;
@@ -114,7 +114,7 @@ async fn resume_sends_participant_then_subscriptions_then_unanswered_frames() {
 }
 
 #[tokio::test]
-async fn credit_is_sent_immediately_and_again_on_resubscribe() {
+async fn delivery_limit_increase_is_sent_immediately_and_again_after_a_reconnect() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     let jobs = subscribe(&session, &mut first, "rooms/lab/queues/jobs").await;
@@ -137,7 +137,7 @@ async fn credit_is_sent_immediately_and_again_on_resubscribe() {
 }
 
 #[tokio::test]
-async fn replaced_stream_is_reset_and_the_final_stream_ends_cleanly() {
+async fn client_resets_the_old_stream_on_reconnect_and_ends_the_stream_cleanly_on_close() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     // The gateway ends its half of the stream while the client's half is still open.
@@ -152,7 +152,7 @@ async fn replaced_stream_is_reset_and_the_final_stream_ends_cleanly() {
 }
 
 #[tokio::test]
-async fn unread_subscription_stalls_the_session_but_pings_continue() {
+async fn full_subscription_buffer_blocks_replies_but_the_session_keeps_pinging() {
     let mut gateway = Gateway::start().await;
     let (session, mut attachment) = open(&mut gateway).await;
     attach(&session, &mut attachment, "user").await;
@@ -262,7 +262,7 @@ async fn permanent_session_error_is_passed_to_its_subscriptions() {
 }
 
 #[tokio::test]
-async fn failed_reattach_is_reported_and_not_retried() {
+async fn failure_to_rejoin_the_room_after_a_reconnect_is_reported_and_not_retried() {
     let mut gateway = Gateway::start().await;
     let (session, mut first) = open(&mut gateway).await;
     attach(&session, &mut first, "user").await;
@@ -284,7 +284,7 @@ fn element(revision: u64) -> Result<v1::FollowMessagesResponse, Status> {
 }
 
 #[tokio::test]
-async fn reconnecting_stream_resumes_after_its_cursor() {
+async fn reconnecting_stream_resumes_after_the_last_revision_received() {
     let mut gateway = Gateway::start().await;
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
     let request = v1::FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 2 };

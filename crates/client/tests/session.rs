@@ -36,7 +36,7 @@ async fn replies_are_matched_to_their_calls() {
 }
 
 #[tokio::test]
-async fn frames_survive_the_loss_of_a_host_in_order_and_once() {
+async fn frames_are_applied_once_and_in_order_although_the_host_is_killed() {
     const FRAMES: usize = 1_000;
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
@@ -84,7 +84,7 @@ async fn closing_waits_for_replies_and_acknowledges_them() {
 }
 
 #[tokio::test]
-async fn superseded_session_is_not_resumed() {
+async fn session_taken_over_by_another_stream_fails_instead_of_reconnecting() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
@@ -118,7 +118,7 @@ async fn reconnect_timeout_reports_outcome_unknown_only_for_frames_already_sent(
 }
 
 #[tokio::test]
-async fn session_reconnects_after_go_away() {
+async fn session_reconnects_when_the_server_sends_a_go_away_frame() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let session = session(&host).await;
@@ -130,7 +130,7 @@ async fn session_reconnects_after_go_away() {
 }
 
 #[tokio::test]
-async fn consumer_repeats_its_original_request_after_losing_its_host() {
+async fn consumer_stream_reopens_with_the_same_request_after_its_host_restarts() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
@@ -157,7 +157,7 @@ async fn consumer_repeats_its_original_request_after_losing_its_host() {
 }
 
 #[tokio::test]
-async fn reconnecting_stream_opened_without_a_leader_waits_for_one() {
+async fn reconnecting_stream_retries_opening_until_the_shard_has_a_leader() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();

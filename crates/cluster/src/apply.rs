@@ -282,7 +282,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn replica_ids_start_at_1000_and_are_handed_out_once() {
+    fn bootstrap_assigns_unique_replica_ids_starting_at_1000() {
         let table = founded();
         let mut ids: Vec<u64> =
             table.shards.iter().flat_map(|shard| &shard.replicas).map(|replica| replica.replica.0).collect();
@@ -309,7 +309,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_bootstrap_that_contradicts_itself_is_refused() {
+    fn bootstrap_command_with_inconsistent_fields_is_refused() {
         let refused = |change: fn(&mut Bootstrap)| {
             let mut bad = bootstrap();
             change(&mut bad);

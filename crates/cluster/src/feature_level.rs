@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn old_host_is_not_registered_after_the_level_has_risen() {
+    fn old_host_cannot_register_after_the_feature_level_is_raised() {
         let (address, zone) = ("host-4:7000".into(), String::new());
         let register = MetaCommand::RegisterNode { node: NodeUuid([4; 16]), address, zone, store: 1 };
         let mut table = sample();

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn table_is_published_after_its_write_and_reloaded_on_open() {
+    fn cluster_table_is_published_only_once_written_and_is_reloaded_on_open() {
         let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
         let (mut machine, watch) = MetaMachine::open(engine.clone()).unwrap();
         let mut writes = WriteBatch::new();

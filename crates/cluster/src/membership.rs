@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_missing_from_the_table_are_removed_first() {
+    fn learners_not_listed_in_the_cluster_table_are_removed_before_other_changes() {
         let listed = members(&[1, 2, 9]);
         assert_eq!(next_step(&status(&[1, 2, 3], &[7, 8, 9], &[]), &listed), Step::Remove(ids(&[7, 8])));
         assert_eq!(next_step(&status(&[1, 2, 3], &[], &[]), &members(&[])), Step::Done);

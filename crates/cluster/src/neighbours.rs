@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn folder_is_wrong_only_if_all_peers_report_the_same_other_cluster() {
+    fn data_folder_is_wrong_only_if_all_other_hosts_report_the_same_foreign_cluster_id() {
         let [a, b, c] = [1, 2, 3].map(|byte| ClusterUuid([byte; 16]));
         assert_eq!(compare_clusters(&[Some(b), Some(b)], a), Verdict::Theirs(b));
         assert_eq!(compare_clusters(&[Some(b), Some(a)], a), Verdict::Ours);

@@ -346,7 +346,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn inconsistent_table_error_names_the_field() {
+    fn checking_an_inconsistent_table_reports_the_invalid_field() {
         type Damage = (&'static str, fn(&mut ClusterTable));
         let damages: [Damage; 12] = [
             ("shard_count", |table| table.shards.truncate(3)),
@@ -378,7 +378,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn addresses_are_host_and_port() {
+    fn check_address_accepts_only_host_colon_port() {
         for good in ["host-1:7000", "127.0.0.1:1", "[::1]:7000"] {
             assert!(check_address(good).is_ok(), "{good}");
         }

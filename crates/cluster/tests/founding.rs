@@ -33,7 +33,7 @@ async fn stop_all(hosts: Vec<Host>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn three_hosts_with_one_list_and_token_become_one_cluster() {
+async fn three_hosts_with_the_same_host_list_and_token_found_one_cluster() {
     let seeds = founders(3);
     let hosts = start_all(&seeds).await;
     let mut tables = Vec::new();
@@ -110,7 +110,7 @@ async fn founding_fails_if_host_lists_or_tokens_differ() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founder_with_an_emptied_folder_is_refused_as_an_unknown_node() {
+async fn founding_host_restarted_with_an_empty_data_folder_is_refused_as_unknown() {
     let seeds = founders(3);
     let mut hosts = start_all(&seeds).await;
     for host in &hosts {

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_spread_over_several_updates_count_as_known() {
+    fn update_is_redundant_if_the_stored_updates_together_contain_its_deletions() {
         let known = [deleting(&[(2, &[(0, 3), (9, 1)]), (1, &[(0, 2)])]), deleting(&[(1, &[(2, 3)])])];
         let all = |answer: &[u8]| is_redundant_update(known.iter().map(Vec::as_slice), answer).unwrap();
         assert!(all(&[0, 0]));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn collect_drops_deleted_content_and_keeps_its_clocks() {
+    fn garbage_collecting_an_update_drops_deleted_content_and_keeps_its_clocks() {
         // Build an update with three elements: "paste" in the text `t`, "b" after "paste", and a map entry. The update
         // also deletes "paste" and the map entry.
         let [paste, typed] = [&[4, 1, 1, b't', 5, b'p', b'a', b's', b't', b'e'][..], &[0x84, 1, 4, 1, b'b']];

@@ -287,7 +287,7 @@ mod tests {
         }
 
         #[test]
-        fn anchors_match_equal_elements_in_ascending_order(old in vec(0..30_u32, 0..20), new in vec(0..30_u32, 0..20)) {
+        fn patience_diff_anchors_pair_equal_elements_in_ascending_order(old in vec(0..30_u32, 0..20), new in vec(0..30_u32, 0..20)) {
             let pairs = anchors(&old, &new);
             prop_assert!(pairs.iter().all(|(one, other)| old[*one] == new[*other]));
             prop_assert!(pairs.windows(2).all(|pair| pair[0].0 < pair[1].0 && pair[0].1 < pair[1].1));
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn diff_beyond_the_edit_limit_still_matches_unique_elements() {
+    fn diff_exceeding_the_maximum_edit_distance_still_matches_unique_elements() {
         // Replace every other one of 8,000 elements, so that the edit distance exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();

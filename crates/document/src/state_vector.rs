@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn repeated_client_trailing_bytes_and_empty_input_are_rejected() {
+    fn state_vector_that_is_empty_repeats_a_client_or_has_trailing_bytes_is_rejected() {
         assert_eq!(decode_state_vector(&[2, 1, 1, 1, 2]), Err(VectorError::RepeatedClient { client: YjsClient(1) }));
         assert_eq!(decode_state_vector(&[0, 0]), Err(VectorError::Malformed(UpdateError::Trailing { bytes: 1 })));
         assert_eq!(decode_state_vector(&[]), Err(VectorError::Malformed(UpdateError::Truncated)));

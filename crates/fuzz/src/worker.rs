@@ -246,7 +246,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn run_length_round_trips_as_text_and_counts_down() {
+    fn fuzzing_duration_or_input_count_round_trips_as_text_and_counts_down() {
         for length in [Length::Inputs(7), Length::Time(Duration::from_millis(1_500))] {
             assert_eq!(length.to_string().parse(), Ok(length));
         }

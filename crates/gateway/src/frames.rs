@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_after_a_reassembled_message_are_not_copied() {
+    fn reassembling_a_message_does_not_copy_the_other_messages_in_the_chunk() {
         let whole = body(&[b"one", b"two", b"three", b"four"]);
         let mut deframer = Deframer::new(10);
         assert!(deframer.push_without_copying(whole.slice(..6)).unwrap().iter().all(Run::is_empty));
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn an_oversized_message_is_refused_by_its_prefix() {
+    fn oversized_message_is_rejected_as_soon_as_its_length_prefix_arrives() {
         let mut deframer = Deframer::new(10);
         let error = deframer.push(Bytes::from_static(&[0, 0, 0, 0, 11])).unwrap_err();
         assert_eq!(error, FrameError::TooLarge { limit: 10, actual: 11 });

@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_are_inflated_whatever_the_chunk_size() {
+    async fn gzip_messages_are_decompressed_for_any_chunk_size() {
         let text = b"text ".repeat(2_000);
         let small = [&prefix(5)[..], b"small"].concat();
         let body = [compressed(&text), small, compressed(b"")].concat();

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn idle_streams_get_empty_batches_before_usual_proxies_close_them() {
+    fn default_keep_alive_interval_is_below_the_usual_proxy_idle_timeout() {
         // By default, AWS's Application Load Balancer closes a connection after 60 s without traffic. Allow 10 s for
         // the gateway's empty batch to reach the load balancer.
         const CLOSED_AFTER: Duration = Duration::from_secs(60);

@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn expired_token_error_does_not_reveal_an_earlier_attempts_outcome() {
+    fn expired_token_and_overload_errors_leave_an_earlier_attempts_outcome_unknown() {
         assert!(precedes_deduplication(&ApiError::token_expired().into()));
         assert!(precedes_deduplication(&ApiError::overloaded(Duration::ZERO).into()));
         assert!(!precedes_deduplication(&ApiError::new(ErrorReason::EtagMismatch, "").into()));

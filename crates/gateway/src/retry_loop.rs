@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn no_leader_error_retries_the_known_leader_at_most_max_hops_times() {
+    async fn call_falls_back_to_the_known_leader_without_waiting_at_most_max_hops_times() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn call_redirected_too_early_wakes_when_the_leader_starts_serving() {
+    async fn call_waiting_for_a_new_leader_retries_as_soon_as_the_leader_is_ready() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         // Exhaust the retry budget, so that the retry loop uses its long delay between attempts.

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_known_leader_is_asked_first_unless_it_is_suspect() {
+    fn known_leader_is_tried_first_unless_it_recently_failed_to_answer() {
         let (router, clock) = router();
         assert_eq!(asked(router.first(SHARD)), 1);
         router.learn(SHARD, LeaderHint { node: node(3), term: 5 });
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_wake_only_when_the_leader_announces_itself() {
+    fn wait_for_serving_leader_ends_on_the_leaders_announcement_not_on_a_redirect() {
         let (router, _) = router();
         let hint = LeaderHint { node: node(3), term: 5 };
         let mut news = std::pin::pin!(router.wait_for_new_serving_leader(SHARD));
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_did_not_answer_does_not_count_as_serving() {
+    fn leader_that_did_not_answer_is_no_longer_treated_as_ready() {
         let (router, clock) = router();
         router.confirm(SHARD, node(3));
         assert_eq!(asked(router.serving(SHARD)), 3);
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_change_is_reported_only_for_another_host_in_a_newer_term() {
+    fn wait_for_other_leader_ends_only_when_another_host_leads_in_a_newer_term() {
         let (router, _) = router();
         router.learn(SHARD, LeaderHint { node: node(2), term: 5 });
         router.confirm(SHARD, node(1));

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn old_connections_of_grpc_libraries_close_after_their_last_call() {
+    async fn connection_past_its_max_age_is_closed_only_for_official_grpc_clients() {
         let rows = [("grpc-go/1.85.0", ANSWERED_AFTER), ("tonic/0.14.9", 3 * ANSWERED_AFTER)];
         for (agent, expected) in rows {
             assert_eq!(time_until_close_for_user_agent(agent).await.as_secs(), expected.as_secs(), "{agent}");

@@ -158,7 +158,7 @@ async fn frames_that_a_deposed_leader_dropped_are_sent_to_the_next_in_order() {
 }
 
 #[tokio::test]
-async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
+async fn session_moves_from_a_hung_host_to_the_newly_announced_leader() {
     let edge = Edge::start().await;
     edge.announce(0, 1);
     let session = edge.session().await;
@@ -193,7 +193,7 @@ async fn go_away_from_a_host_is_not_forwarded_to_the_client() {
 }
 
 #[tokio::test]
-async fn superseded_session_stream_ends_and_is_not_reattached() {
+async fn session_stream_replaced_by_a_newer_one_ends_and_gateway_does_not_reconnect_it() {
     let mut edge = Edge::start().await;
     let (frames, mut stream) = edge.stream(hello()).await;
     next(&mut stream).await;

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn with_two_clocks_both_readings_are_accepted() {
+    fn with_two_hosts_both_clock_readings_count_as_cluster_time() {
         assert_eq!(middle(NOW + TWO_HOURS, &[NOW]), [NOW, NOW + TWO_HOURS]);
     }
 

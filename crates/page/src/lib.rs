@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn other_paths_are_not_handled_and_post_is_rejected() {
+    fn unknown_paths_get_no_response_and_post_gets_method_not_allowed() {
         for path in ["/conclave.v1.RoomService/GetRoom", "/yjs/r/d", "/assets", "/assets/", "/assets/../page.js", "//"]
         {
             assert!(ask(Method::GET, path, None).is_none(), "{path}");
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_page_stays_small() {
+    fn web_page_assets_total_less_than_640_kib() {
         let total: usize = ASSETS.iter().map(|asset| asset.bytes.len()).sum();
         assert!(total < 640 << 10, "{total} bytes");
     }

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn every_node_is_a_candidate_once() {
+    fn ring_order_of_a_shard_lists_every_node_once() {
         for count in 0..12 {
             for shard in 0..64 {
                 let order = ring(0..count).candidates(ShardId(shard));

@@ -52,7 +52,7 @@ mod tests {
 
     /// Stored keys contain the room's hash slot, so changing these values would make all existing rooms unreachable.
     #[test]
-    fn slots_never_change() {
+    fn room_hash_slots_match_the_recorded_values() {
         for (project, room, expected) in [
             ("a", "b", 15_256),
             ("demo", "lobby", 5_720),

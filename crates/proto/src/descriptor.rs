@@ -176,7 +176,7 @@ fn server_streams_have_the_fields_needed_to_resume() {
 /// A gateway does not decode frames fully. It treats fields 1 to 9 as the frame's header (the envelope) and any higher
 /// field as the body.
 #[test]
-fn envelope_fields_are_below_10_and_body_fields_match_their_constants() {
+fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants() {
     let files = public_files();
     for frame in [".ClientFrame", ".ServerFrame"] {
         let all = files.iter().flat_map(messages);
@@ -254,7 +254,7 @@ fn comment_of_a_method_names_its_scope() {
 }
 
 #[test]
-fn every_element_has_a_comment() {
+fn every_declaration_in_the_public_proto_files_has_a_comment() {
     let mut bare = Vec::new();
     for file in public_files() {
         let mut look = |what: String, path: &[i32]| {

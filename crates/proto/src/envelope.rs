@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn with_credit_accumulates_in_the_subscribe_frame() {
+    fn repeated_credits_add_up_in_the_rewritten_subscribe_frame() {
         let subscribe = v1::Subscribe { resource: "rooms/a/queues/b".into(), window: 5, ..Default::default() };
         let body = Some(client_frame::Body::Subscribe(subscribe.clone()));
         let mut frame = v1::ClientFrame { subscription: 3, body, ..Default::default() }.encode_to_vec();

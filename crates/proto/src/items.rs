@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn items_with_options_or_over_a_limit_skip_the_fast_path() {
+    fn in_place_parser_rejects_items_with_options_or_over_a_limit() {
         let plain = item(b"x".to_vec());
         let others = [
             v1::NewItem { content_type: "application/JSON".into(), ..plain.clone() },
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn an_item_at_its_limit_passes() {
+    fn item_of_exactly_the_maximum_size_is_accepted() {
         let items = vec![item(vec![7; MAX_ITEM_BYTES]); 2];
         assert!(encode_items(&items).is_ok());
     }

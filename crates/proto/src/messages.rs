@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_at_its_limit_passes() {
+    fn message_of_exactly_the_maximum_size_is_accepted() {
         assert!(ReceivedPost::read(&post(Some(chat(vec![7; MAX_MESSAGE_BYTES])))).is_ok());
     }
 

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_read_from_the_options() {
+    fn method_properties_match_its_proto_options() {
         let expected = Method {
             name: "ReceiveItems",
             path: "/conclave.v1.QueueService/ReceiveItems",
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn no_method_needs_a_level_that_this_version_does_not_understand() {
+    fn no_method_needs_a_feature_level_above_the_latest() {
         for method in METHODS {
             assert!(method.feature_level <= FeatureLevel::LATEST, "{}: raise FeatureLevel::LATEST", method.name);
         }
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn reply_has_the_revision_of_its_response() {
+    fn revision_of_a_reply_frame_is_read_from_its_response_message() {
         let response = v1::GetQueueResponse { queue: None, revision: 9 };
         let reply = v1::GetQueueRequest::reply(response.clone());
         assert_eq!(revision_of(&reply), 9);

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn send_without_options_takes_the_fast_path_and_other_frames_are_decoded() {
+    fn only_send_frames_without_item_options_are_parsed_in_place() {
         let item = NewItem { body: "hi".into(), ..Default::default() };
         let request =
             SendItemsRequest { parent: "rooms/a/queues/b".into(), items: vec![item; 2], ..Default::default() };

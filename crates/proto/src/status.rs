@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn too_large_message_names_field_limit_and_actual_size() {
+    fn too_large_error_names_the_field_its_limit_and_its_actual_size() {
         let status = Status::from(ApiError::too_large("items[0].body", 262_144, 300_000));
         assert_eq!(status.code(), Code::InvalidArgument);
         for part in ["items[0].body", "262144", "300000"] {

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn longest_varint_is_read_and_a_longer_one_refused() {
+    fn varint_of_64_bits_decodes_and_a_larger_varint_fails() {
         let mut longest = [0xff; 10];
         longest[9] = 1;
         assert_eq!(Fields::of(&longest).varint(), Ok(u64::MAX));

@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn commits_within_the_delay_are_batched_but_entries_are_sent_at_once() {
+    async fn leader_delays_commit_index_updates_but_sends_entries_at_once() {
         let mut follower = Follower::new().await;
         for entry in 2..5 {
             follower.send(Some(entry), entry - 1);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn append_announces_the_commit_index_once_the_delay_has_passed() {
+    async fn append_carries_the_new_commit_index_once_the_delay_has_passed() {
         let mut follower = Follower::new().await;
         follower.send(Some(3), 2);
         assert_eq!(follower.next().await.0, 1);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_commits_are_announced_before_the_delay_is_over() {
+    async fn commit_index_is_sent_before_the_delay_ends_if_many_commits_are_pending() {
         let mut follower = Follower::new().await;
         follower.send(Some(20), MAX_UNANNOUNCED_COMMITS);
         assert_eq!(follower.next().await.0, 1);
@@ -161,14 +161,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn append_of_already_committed_entries_announces_the_commit_at_once() {
+    async fn commit_index_is_sent_without_delay_if_the_append_has_only_committed_entries() {
         let mut follower = Follower::new().await;
         follower.send(Some(2), 2);
         assert_eq!(follower.next().await, (2, Duration::ZERO));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn last_commit_is_announced_at_once_when_the_stream_ends() {
+    async fn delayed_commit_index_is_sent_at_once_when_the_replication_stream_ends() {
         let mut follower = Follower::new().await;
         follower.send(None, 2);
         follower.queue.close_channel();

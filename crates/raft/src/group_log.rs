@@ -249,7 +249,7 @@ impl GroupLog {
     /// Makes apply stop waiting for log entries to be written to the engine. openraft's storage test suite needs this,
     /// because the suite applies entries that it never appended.
     #[cfg(test)]
-    pub(crate) fn count_all_as_written(&self) {
+    pub(crate) fn treat_all_entries_as_written(&self) {
         self.written_end.send_replace(u64::MAX);
     }
 

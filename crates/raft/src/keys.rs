@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn intact_entry_of_unknown_kind_is_not_reported_as_damage() {
+    fn entry_with_valid_checksum_and_unknown_kind_is_not_reported_as_damage() {
         let key = entry(GROUP, 12);
         let mut value = encode_entry(&key, &sample(12, EntryPayload::Blank));
         value.truncate(value.len() - CHECKSUM_BYTES);
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn raft_keys_match_the_recorded_bytes() {
+    fn encoding_of_raft_storage_keys_is_stable() {
         assert_eq!(entry(GroupId(0x0102), 0x0304), b"\x01\x02e\0\0\0\0\0\0\x03\x04");
         assert_eq!(vote(GROUP), b"\0\x07v");
         assert_eq!(purged(GROUP), b"\0\x07p");
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_key_range_excludes_other_keys_and_groups() {
+    fn key_range_of_log_entries_excludes_other_key_kinds_and_other_groups() {
         let range = all_entries(GROUP);
         let holds = |key: Vec<u8>| range.from <= key && key < range.to;
         assert!(holds(entry(GROUP, 0)) && holds(entry(GROUP, u64::MAX)));

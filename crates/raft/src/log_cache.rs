@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn cache_returns_entries_only_if_the_first_index_is_cached() {
+    fn cache_returns_a_range_only_if_the_start_of_the_range_is_cached() {
         let cache = filled(&Arc::new(CacheBudget::new(1 << 20)), 5..10);
         assert_eq!(indexes(&cache, 6, 9), [6, 7, 8]);
         assert_eq!(indexes(&cache, 8, 100), [8, 9]);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn busy_group_uses_the_cache_budget_that_idle_groups_leave() {
+    fn busy_group_may_use_cache_memory_that_idle_groups_do_not_use() {
         let budget = Arc::new(CacheBudget::new(100_000));
         let quiet = filled(&budget, 0..3);
         let mut busy = filled(&budget, 0..200);

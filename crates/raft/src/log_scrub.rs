@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scrub_of_a_log_without_gaps_completes() {
+    fn verifying_a_log_without_gaps_finishes_and_finds_no_missing_entry() {
         let mut scrubbing = ScrubProgress::of(5..10);
         assert_eq!(scrubbing.add(5, &[10, 10, 10], 30), None, "full");
         assert!(!scrubbing.is_done());
@@ -135,13 +135,13 @@ mod tests {
     }
 
     #[test]
-    fn scrub_reports_a_missing_entry() {
+    fn verifying_a_log_with_a_gap_reports_the_missing_entry() {
         assert_eq!(ScrubProgress::of(5..10).add(5, &[10, 10], 30), Some(7));
         assert_eq!(ScrubProgress::of(5..10).add(5, &[], 30), Some(5));
     }
 
     #[test]
-    fn entries_purged_or_truncated_during_a_scrub_are_not_missing() {
+    fn entries_purged_or_truncated_during_log_verification_are_not_reported_missing() {
         let mut purged = ScrubProgress::of(5..10);
         purged.remove_entries_before(8);
         assert_eq!(purged.add(5, &[], 30), None);

@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_timeout_below_the_heartbeat_is_refused() {
+    fn election_timeout_shorter_than_the_heartbeat_interval_is_refused() {
         let options = RaftOptions { election_timeout_min: Duration::from_millis(100), ..RaftOptions::default() };
         assert!(options.openraft(GroupId(1)).is_err());
     }

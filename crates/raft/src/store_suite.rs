@@ -60,7 +60,7 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
         let budget = Arc::new(CacheBudget::new(self.log_cache_bytes));
         let log = GroupLog::open(GROUP, engine.clone(), queue, &budget).expect("an empty engine");
         let unbound = GroupLog::open(GROUP, engine.clone(), log.queue.clone(), &budget).expect("an empty engine");
-        unbound.count_all_as_written();
+        unbound.treat_all_entries_as_written();
         let lane = StateWriteLock::new(GROUP, engine.clone(), unbound.queue.clone());
         let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine, unbound, lane, Box::new(NoopStateMachine));
         Ok((stepping, LogStore(log), opened.expect("an empty engine").applier))

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn log_losses_that_no_crash_explains_are_reported() {
+    fn log_positions_that_a_crash_cannot_cause_are_reported_as_data_loss() {
         let missing = [
             // The oldest stored entry does not directly follow the last purged entry. Either entries or the record of
             // the last purge were lost.

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delivery_carries_the_item_and_the_remaining_lease() {
+    fn api_delivery_contains_the_item_and_the_remaining_lease_time() {
         let sent = v1::NewItem { body: "hello".into(), content_type: "text/plain".into(), ..Default::default() };
         let delivered = DeliveredItem {
             delivery: DeliveryId { item: 3, attempt: 2 },

@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_restores_the_first_value_since_the_savepoint() {
+    fn rollback_after_several_changes_restores_the_value_at_the_savepoint() {
         let mut cache = Cache::default();
         assert_eq!(cache.get(&1, || Ok(Some(10))), Ok(Some(&10)));
         cache.savepoint();
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn rollback_of_an_unloaded_record_makes_get_load_it() {
+    fn record_set_without_loading_is_loaded_from_storage_after_a_rollback() {
         let mut cache = Cache::default();
         cache.savepoint();
         cache.follow(1, Some(11));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_record_is_written_once() {
+    fn record_changed_twice_is_written_once_with_its_last_value() {
         let mut cache = Cache::default();
         cache.set(1, Some(1));
         cache.set(1, Some(2));
@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn eviction_removes_cache_entries_of_missing_records() {
+    fn eviction_drops_cached_lookups_of_records_that_do_not_exist() {
         let mut cache = Cache::default();
         assert_eq!(get(&mut cache, 1), None);
         cache.follow(2, None);

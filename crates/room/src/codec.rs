@@ -320,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_over_64_bits_is_refused() {
+    fn varint_over_64_bits_fails_to_decode() {
         let mut reader = Reader::inner(Bytes::from_static(&[0xff; 11]), "test");
         assert!(reader.varint().is_err());
         let mut reader =
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_past_the_end_is_refused() {
+    fn byte_string_longer_than_the_remaining_input_fails_to_decode() {
         let mut reader = Reader::inner(Bytes::from_static(&[0xff, 0xff, 0xff, 0xff, 0x0f, 1]), "test");
         assert!(reader.bytes().is_err());
     }

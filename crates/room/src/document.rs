@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn encoding_of_document_records_is_stable() {
         let header = DocumentHeader {
             path: "a/b".parse().unwrap(),
             create_time: Timestamp(1),

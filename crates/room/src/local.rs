@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn compaction_state_encoding_is_stable() {
         let header =
             LocalHeader { base_revision: Revision(300), kept_from: Revision(2), base_bytes: 3, updates: 4, bytes: 5 };
         assert_eq!(&header.encode()[..], [1, 0xac, 2, 2, 3, 4, 5]);

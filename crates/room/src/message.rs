@@ -173,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn message_and_log_record_encodings_are_stable() {
         let log = MessageLog {
             count: 1,
             bytes: 2,

@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn encoding_of_a_stored_request_is_stable() {
         let kept = StoredRequest {
             target: StoredTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
             outcome: Bytes::from_static(&[3, 1]),

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn encoding_of_room_records_is_stable() {
         let header = RoomHeader {
             state: RoomState::Active,
             revision: Revision(130),

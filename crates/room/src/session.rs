@@ -156,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn encoding_of_the_session_record_is_stable() {
         let record = SessionRecord {
             owner: "ann".parse().unwrap(),
             attachment: AttachmentNumber(2),

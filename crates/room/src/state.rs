@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn overlay_delete_after_cache_flush_is_visible_to_reads() {
+    fn record_deleted_from_the_write_buffer_after_a_cache_flush_reads_as_missing() {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };

@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn outcome_of_a_full_ack_batch_is_within_the_size_limit() {
+    fn stored_outcome_of_the_largest_ack_batch_fits_the_size_limit() {
         let acked =
             Outcome::Settled { results: vec![DeliveryResult::Stale; MAX_BATCH_ITEMS], revision: Revision(u64::MAX) };
         assert_eq!(encode(&acked).unwrap().len(), 45);

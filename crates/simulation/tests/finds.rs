@@ -21,7 +21,7 @@ fn assert_seed_passes(seed: u64) {
 /// - The rejecting host had no clock readings from other hosts to compare with. The host therefore trusted its own wall
 ///   clock, which was two hours off.
 #[test]
-fn rejected_session_reports_frames_in_flight_as_unknown() {
+fn unanswered_frames_have_an_unknown_outcome_when_a_host_rejects_the_session() {
     assert_seed_passes(15);
 }
 

@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn manifest_is_tracked_through_appends_and_rotation() {
+    fn manifest_position_advances_on_append_and_on_switch_to_a_new_manifest() {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), 5, b"one");
         let mut manifest = Manifest::follow(folder.path()).unwrap();
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_changed_short_older_or_missing_manifest_is_damaged() {
+    fn modified_truncated_outdated_or_missing_manifest_is_reported_as_damage() {
         let folder = tempfile::tempdir().unwrap();
         write(folder.path(), 5, b"content");
         let mark = Manifest::follow(folder.path()).unwrap().mark().unwrap();

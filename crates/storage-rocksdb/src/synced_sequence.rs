@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn synced_file_with_a_bad_checksum_is_refused() {
+    fn store_with_a_corrupt_synced_position_file_fails_to_open() {
         let folder = tempfile::tempdir().unwrap();
         create_manifest(folder.path());
         let whole = Synced { sequence: 7, manifest: ManifestPosition { number: 1, length: 0, checksum: 0 } };
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn database_without_its_synced_file_is_refused() {
+    fn database_without_its_synced_position_file_fails_to_open() {
         for file in ["CURRENT", "000004.log", "WAL-0", "000009.sst", "MANIFEST-000005"] {
             let folder = tempfile::tempdir().unwrap();
             std::fs::write(folder.path().join(file), "").unwrap();
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn synced_file_without_its_database_is_refused() {
+    fn store_with_a_synced_position_but_no_database_fails_to_open() {
         let folder = tempfile::tempdir().unwrap();
         SyncedPositionFile::open(folder.path()).unwrap().record(synced(7)).unwrap();
         assert!(matches!(SyncedPositionFile::open(folder.path()), Err(EngineError::Damaged(_))));

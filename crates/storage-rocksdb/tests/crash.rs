@@ -202,7 +202,7 @@ fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
 /// The `SYNCED` file is not synced after each update, so after a power cut it may be half a minute out of date. Later
 /// WAL records must then prove that a corrupt record had been synced.
 #[test]
-fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
+fn corruption_of_a_synced_wal_record_is_detected_even_if_the_sync_position_is_outdated() {
     let running = Running::new();
     (100..110).for_each(|number| write(&running.engine, number));
     running.engine.sync().unwrap();
@@ -217,7 +217,7 @@ fn corrupt_synced_record_is_detected_even_with_a_stale_synced_file() {
 }
 
 #[test]
-fn lost_synced_writes_are_still_detected_after_power_cut_recovery() {
+fn store_that_recovered_from_a_power_cut_still_detects_later_loss_of_synced_writes() {
     let running = Running::new();
     let after = running.copy_after_power_cut();
     cut(after.path(), running.synced);
@@ -246,7 +246,7 @@ fn staging_files_left_by_a_crash_are_removed_on_open() {
 }
 
 #[test]
-fn opening_a_folder_in_use_fails_with_its_path() {
+fn opening_a_store_that_is_in_use_fails_with_an_error_naming_the_folder() {
     let folder = tempfile::tempdir().unwrap();
     let _engine = open(folder.path()).unwrap();
     let Err(EngineError::Open(message)) = open(folder.path()) else { panic!("a folder was opened twice") };
@@ -267,7 +267,7 @@ fn store_cannot_be_reopened_while_a_snapshot_is_alive() {
 }
 
 #[test]
-fn opening_a_file_as_a_store_fails_with_its_path() {
+fn opening_a_regular_file_as_a_store_fails_with_an_error_naming_the_file() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("data");
     File::create(&file).unwrap();

@@ -297,7 +297,7 @@ fn corrupt_wal_never_loses_synced_data_silently() {
 }
 
 #[test]
-fn corrupt_manifest_current_or_synced_file_is_detected() {
+fn corruption_of_the_manifest_or_of_the_files_that_point_to_it_is_detected() {
     let sample = Sample::new();
     for file in ["MANIFEST", "CURRENT", "SYNCED"].into_iter().flat_map(|part| sample.files(part)) {
         let length = sample.length(&file);
@@ -308,7 +308,7 @@ fn corrupt_manifest_current_or_synced_file_is_detected() {
 }
 
 #[test]
-fn corrupt_options_or_identity_file_is_harmless() {
+fn corrupt_rocksdb_options_or_identity_file_loses_no_data() {
     let sample = Sample::new();
     for file in ["OPTIONS", "IDENTITY"].into_iter().flat_map(|part| sample.files(part)) {
         let length = sample.length(&file);
@@ -319,7 +319,7 @@ fn corrupt_options_or_identity_file_is_harmless() {
 }
 
 #[test]
-fn scrub_finds_corruption_in_unread_data() {
+fn scrub_finds_corruption_in_data_that_nothing_else_reads() {
     let sample = Sample::new();
     let copy = copy(sample.folder.path());
     let table = sample.files(".sst").into_iter().max_by_key(|file| sample.length(file)).unwrap();

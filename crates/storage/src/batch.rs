@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_keys_and_values_are_kept() {
+    fn batch_keeps_a_put_with_an_empty_key_and_value() {
         let mut batch = WriteBatch::new();
         batch.put(Family::Log, b"", b"");
         assert_eq!(
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn large_shared_values_keep_their_order_and_are_not_copied() {
+    fn put_shared_keeps_the_order_of_operations_and_does_not_copy_large_values() {
         let values = [SHARED_VALUE_BYTES, 1, SHARED_VALUE_BYTES + 1].map(|bytes| Bytes::from(vec![bytes as u8; bytes]));
         let (mut shared, mut copied) = (WriteBatch::new(), WriteBatch::new());
         for value in &values {

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn no_metric_has_over_4096_series_or_a_room_project_or_queue_label() {
+    fn metrics_have_at_most_4096_series_and_no_labels_chosen_by_clients() {
         let series = |metric: &Metric| -> usize {
             let values = |label: &Label| match label.values {
                 Values::Below(bound) => bound as usize,

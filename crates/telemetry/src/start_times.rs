@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn counter_start_time_is_set_at_first_export_and_reset_if_the_series_disappears() {
+    fn counter_gets_a_new_start_time_on_first_export_and_after_missing_from_an_export() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let series = |shard| (metrics::REPLICA_APPLIED.name, vec![LabelValue::Number(shard)]);
         let first = start_times(&figures(&[1]), &StartTimes::new(), at(1));

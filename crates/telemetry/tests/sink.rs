@@ -137,7 +137,7 @@ fn hex(bytes: &[u8]) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn collector_receives_one_trace_per_write_and_each_sources_metrics() {
+async fn collector_receives_one_trace_per_write_and_the_metrics_of_every_source() {
     let sink = Sink::default();
     let telemetry = conclave_telemetry::start(&settings(sink.serve().await)).unwrap();
     assert_eq!(LevelFilter::current(), LevelFilter::INFO, "what is not logged costs nothing");

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn peer_clock_reading_ignores_wall_clock_jumps_and_expires() {
+    fn peer_clock_reading_is_unaffected_by_local_clock_jumps_and_expires_after_ten_minutes() {
         let hands = Arc::new(FakeClock { wall: AtomicU64::new(10_000), monotonic: AtomicU64::new(5) });
         let clocks = PeerClocks::new(hands.clone());
         let node = NodeUuid([1; 16]);

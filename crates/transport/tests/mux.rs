@@ -126,7 +126,7 @@ async fn pair() -> (Node, Node) {
 }
 
 #[tokio::test]
-async fn calls_round_trip_on_every_lane() {
+async fn calls_round_trip_on_control_data_and_snapshot_streams() {
     let (ann, bob) = pair().await;
     for lane in [Lane::Control, Lane::Data, Lane::Snapshot] {
         let calls = (0..500u32).map(|n| {
@@ -142,7 +142,7 @@ async fn calls_round_trip_on_every_lane() {
 }
 
 #[tokio::test]
-async fn appends_of_a_group_keep_their_order() {
+async fn appends_of_one_raft_group_are_handled_in_send_order() {
     let (ann, bob) = pair().await;
     let calls = (0..60u8).map(|n| ann.transport.call(bob.at(None), Lane::Data, call(3, vec![n]), DEADLINE));
     let answers = join_all(calls).await;
@@ -152,7 +152,7 @@ async fn appends_of_a_group_keep_their_order() {
 }
 
 #[tokio::test]
-async fn large_bodies_pass_and_too_large_ones_are_refused_with_the_limit() {
+async fn largest_body_is_echoed_and_a_larger_one_is_refused_naming_the_limit() {
     let (ann, bob) = pair().await;
     let largest = Bytes::from(vec![1; MAX_BODY_BYTES]);
     let answers =
@@ -163,7 +163,7 @@ async fn large_bodies_pass_and_too_large_ones_are_refused_with_the_limit() {
 }
 
 #[tokio::test]
-async fn slow_group_answers_busy_without_blocking_other_groups() {
+async fn full_queue_of_one_raft_group_returns_busy_without_blocking_other_groups() {
     let (ann, bob) = pair().await;
     let limit = PeerTransportOptions::default().group_frames;
     // The handler blocks on the first call, and the next `limit` calls fill the group's queue. The last call does not
@@ -230,7 +230,7 @@ async fn the_handlers_refusal_reaches_the_caller() {
 }
 
 #[tokio::test]
-async fn a_call_ends_at_its_deadline() {
+async fn unanswered_call_fails_at_its_deadline() {
     let (ann, bob) = pair().await;
     let deadline = Duration::from_millis(50);
     let answer = ann.transport.call(bob.at(None), Lane::Control, call(9, "x"), deadline).await;
@@ -274,7 +274,7 @@ async fn call_uses_the_current_address_of_the_target_node_uuid() {
 }
 
 #[tokio::test]
-async fn both_sides_of_a_control_stream_receive_the_peers_clock() {
+async fn both_ends_of_the_heartbeat_stream_learn_each_others_wall_clock() {
     let (ann, bob) = pair().await;
     ann.transport.call(bob.at(Some(BOB)), Lane::Control, call(1, "x"), DEADLINE).await.unwrap();
     assert_eq!(ann.transport.clocks().reading(BOB).map(|reading| reading.wall), Some(Timestamp(bob.wall_ms)));

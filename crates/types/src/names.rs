@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_names_must_be_short_lowercase_labels() {
+    fn room_names_must_be_lowercase_dns_labels() {
         for good in ["a", "my-room", "0", &"x".repeat(63)] {
             assert!(good.parse::<RoomName>().is_ok(), "{good}");
         }

@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn search_over_the_configuration_limit_reports_too_hard() {
+    fn search_that_exceeds_its_state_limit_reports_the_history_as_too_hard() {
         // No write stores 99, so the search would have to try all orders of the 40 concurrent writes to reject the
         // read.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();

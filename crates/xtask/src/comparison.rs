@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn only_names_of_other_systems_select_a_comparison() {
+    fn bench_arguments_nats_rabbitmq_and_yjs_select_the_system_to_compare_with() {
         let named = |name: &str| Peer::named(&[name.to_owned()]);
         assert_eq!((named("nats"), named("rabbitmq"), named("send")), (Some(Peer::Nats), Some(Peer::RabbitMq), None));
         assert_eq!((named("yjs"), Peer::named(&[])), (Some(Peer::Yjs), None));

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn dependency_on_an_outer_crate_is_reported() {
+    fn dependency_on_a_crate_in_an_outer_layer_is_reported() {
         let graph = graph(&[("conclave-room", "conclave-raft", Kind::Normal)]);
         assert_eq!(violations(&graph), ["conclave-room must not depend on conclave-raft"]);
     }
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn dev_dependency_on_a_library_owned_by_another_crate_is_reported() {
+    fn dev_dependency_on_a_library_reserved_for_other_crates_is_reported() {
         let graph = graph(&[("conclave-host", "openraft", Kind::Development)]);
         assert_eq!(violations(&graph), ["conclave-host names openraft, which only conclave-raft may"]);
     }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn rocksdb_dependency_of_a_simulated_crate_is_reported() {
+    fn rocksdb_dependency_of_a_crate_that_runs_in_the_simulation_is_reported() {
         let edges = [("conclave-host", "wrapper", Kind::Normal), ("wrapper", "librocksdb-sys", Kind::Normal)];
         let found = violations(&graph(&edges));
         assert_eq!(found.len(), 1, "{found:?}");

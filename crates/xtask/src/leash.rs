@@ -73,7 +73,7 @@ mod tests {
     /// Serves as the watchdog process that `closing_stdin_kills_a_stopped_descendant_in_another_process_group` starts.
     /// Does nothing when run as a normal test.
     #[test]
-    fn watchdog_process_for_the_next_test() {
+    fn helper_process_that_acts_as_the_watchdog() {
         if let Ok(script) = std::env::var(SCRIPT) {
             run(&["sh", "-c", &script].map(str::to_owned)).expect("it ends by itself");
         }
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn closing_stdin_kills_a_stopped_descendant_in_another_process_group() {
         let mut leash = Command::new(std::env::current_exe().expect("this test"));
-        leash.args(["--exact", "leash::tests::watchdog_process_for_the_next_test", "--nocapture"]);
+        leash.args(["--exact", "leash::tests::helper_process_that_acts_as_the_watchdog", "--nocapture"]);
         leash.env(SCRIPT, "setsid sleep 600 & echo; echo started $!; kill -STOP $!; wait");
         leash.process_group(0).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut leash = leash.spawn().expect("started");

@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn comment_is_joined_without_its_examples_and_paired_with_its_code() {
+    fn extracted_comment_omits_code_examples_and_has_the_next_code_line_as_context() {
         let text = "/// Adds\n/// one.\n/// ```\n/// add();\n/// ```\n#[inline]\nfn add() {\n    // Wraps.\n    x\n}";
         let expected = [(1, "Adds one.".into(), true, "fn add() {".into()), (8, "Wraps.".into(), false, "x".into())];
         assert_eq!(passages("a.rs", text), expected);

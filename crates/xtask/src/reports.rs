@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn size_flag_is_optional_and_must_be_a_positive_number() {
+    fn work_amount_flag_is_optional_and_must_be_a_positive_number() {
         let number = |arguments: &[&str]| {
             let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
             number("--cuts", 100, &arguments)

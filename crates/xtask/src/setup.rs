@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn tests_and_the_rabbitmq_comparison_need_separate_packages() {
+    fn fault_tests_and_rabbitmq_benchmark_do_not_install_each_others_packages() {
         assert!(Purpose::Faults.includes(Purpose::Build) && !Purpose::Faults.includes(Purpose::RabbitMq));
         assert!(Purpose::RabbitMq.includes(Purpose::Build) && !Purpose::RabbitMq.includes(Purpose::Faults));
     }

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn other_output_lines_are_not_parsed_as_results() {
+    fn lines_that_are_not_test_results_are_ignored() {
         for line in
             ["", "test names::tests::result ... ok", "running 3 tests", "test result: what", "3 passed, 0 failed"]
         {

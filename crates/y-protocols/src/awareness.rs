@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn reconnected_client_is_not_removed_when_its_old_source_leaves() {
+    fn client_stays_present_when_its_old_session_ends_after_it_reconnected() {
         let mut heard = RemoteStates::default();
         heard.hear(1, &update(&[(7, 1, "{}")]));
         assert_eq!(told(heard.hear(2, &update(&[(7, 2, "{}")]))), [(7, 2, "{}".to_owned())]);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn echoed_remote_states_are_not_published_as_the_editors_own() {
+    fn other_clients_states_that_the_editor_sends_back_are_not_published() {
         let mut heard = RemoteStates::default();
         heard.hear(1, &update(&[(7, 4, "{}")]));
         let mut shown = LocalStates::default();

@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn only_versioned_providers_get_pings_and_closes() {
+    fn only_provider_4_and_later_gets_ping_and_close_messages() {
         let gone = Close::new(Close::NOT_FOUND, "x");
         let versioned = Provider::of(Some("4.0.0"));
         assert_eq!(versioned.keep_alive(), [9]);
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn forbidden_document_sends_denied_and_close_to_a_versioned_provider() {
+    fn provider_4_gets_denied_and_close_messages_when_document_access_is_forbidden() {
         let forbidden = Close::new(Close::FORBIDDEN, "x");
         let told = Provider::Versioned.close_document(&document(), &forbidden);
         assert_eq!(told, [document().denied("x"), document().close("x").unwrap()]);

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn number_of_accepts_only_the_unmodified_body() {
+    fn parse_write_number_rejects_a_modified_body() {
         let mut book = Book::new("rooms/a".to_owned());
         let (number, body) = book.ask(Kind::Message);
         assert_eq!(book.number_of(Kind::Message, &body), Some(number));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_is_stale_if_an_acknowledgement_before_it_is_newer() {
+    fn read_is_stale_if_its_revision_is_below_one_seen_earlier() {
         let mut book = Book::new("rooms/a".to_owned());
         book.note_message(1, 5);
         book.note_read(5, 5);

@@ -27,8 +27,8 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 /// Crashes a host just before, and just after, compaction replaces a document's updates with their merged form. The
 /// document's content must be the same in both cases.
 #[test]
-fn a_document_survives_a_crash_before_or_after_its_compaction_swap() {
-    let name = "documents::a_document_survives_a_crash_before_or_after_its_compaction_swap";
+fn document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates() {
+    let name = "documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates";
     with_faults(name, layout_with_disk_images(), &[], async |site| {
         let client = site.cluster().client_with_room("author", ROOM).await?;
         for (round, point) in ["compaction-swap", "compaction-swapped"].into_iter().enumerate() {

@@ -61,11 +61,11 @@ fn a_delivery_lost_in_a_leader_crash_is_redelivered() {
 /// The old leader is cut off from its peers, but the gateway still reaches it and sees no broken connection. The old
 /// leader must therefore end the session's stream itself.
 #[test]
-fn a_deposed_leader_ends_its_streams_itself() {
+fn leader_cut_off_from_its_peers_ends_client_streams() {
     /// Timeout for the send. The timeout allows for an election, and for the session to resume on the new leader.
     const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
     let layout = Layout { wires: Wires::Namespaces, ..plain() };
-    with_faults("leaders::a_deposed_leader_ends_its_streams_itself", layout, &[], async |site| {
+    with_faults("leaders::leader_cut_off_from_its_peers_ends_client_streams", layout, &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(5).await?;
         let session = Session::open(receipts.client(), &format!("rooms/{ROOM}")).await?;

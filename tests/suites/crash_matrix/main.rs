@@ -14,15 +14,15 @@
 //! | during ingest | [`snapshots::snapshot_install_is_atomic_under_a_power_cut`] |
 //! | after ingest, before openraft purges | [`snapshots::power_cut_right_after_snapshot_install_loses_nothing`] |
 //! | during destroy | none: no code destroys a shard's replica yet |
-//! | document compaction swap | [`documents::a_document_survives_a_crash_before_or_after_its_compaction_swap`] |
+//! | document compaction swap | [`documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates`] |
 //! | end of the log torn | [`damage::a_torn_log_tail_is_not_treated_as_corruption`] |
 //! | middle of the log corrupt | [`damage::a_host_whose_log_is_corrupt_is_rebuilt`] |
 //! | store marked as damaged, new store not yet created | [`damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash`] |
 //! | leader dies after commit, before reply | [`leaders::a_send_retried_after_a_leader_crash_is_applied_once`] |
 //! | leader dies after queue lease commit, before delivery | [`leaders::a_delivery_lost_in_a_leader_crash_is_redelivered`] |
 //! | one host's clock jumps two hours | `a_wall_clock_jump_does_not_change_lease_expiry` in the `faults` suite, where each host has its own clock |
-//! | leader restarted inside the election timeout | `a_restarted_leader_never_leads_its_old_term` in the `mutation_targets` suite |
-//! | deposed leader cut off from its peers | [`leaders::a_deposed_leader_ends_its_streams_itself`] |
+//! | leader restarted inside the election timeout | `a_restarted_leader_does_not_resume_leading_in_its_old_term` in the `mutation_targets` suite |
+//! | deposed leader cut off from its peers | [`leaders::leader_cut_off_from_its_peers_ends_client_streams`] |
 
 mod damage;
 mod documents;

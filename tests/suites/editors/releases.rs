@@ -158,8 +158,8 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
 /// Guards against a reconnect loop: y-websocket before 3.1 reconnects immediately whenever the server closes its
 /// socket.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_refused_editor_does_not_reconnect_in_a_storm() {
-    play("a_refused_editor_does_not_reconnect_in_a_storm", async |scene| {
+async fn an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop() {
+    play("an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop", async |scene| {
         let refused = Release::ALL.into_iter().map(|release| async move {
             let opening = EditorOptions { token: "nonsense", ..scene.opening(release.protocol, "notes/refused") };
             let mut editor = scene.kit.open_release(release, opening, &[])?;

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn generated_typing_updates_are_valid_and_counted() {
+    fn generated_updates_are_valid_yjs_and_their_characters_are_counted() {
         let (mut replica, mut held) = (Replica::new(YjsClient(99)), Held::default());
         for index in 0..1_000 {
             let update = typed(index);

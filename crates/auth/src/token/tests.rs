@@ -222,7 +222,7 @@ fn empty_token_is_reported_as_missing() {
 }
 
 #[test]
-fn another_algorithm_is_refused() {
+fn token_with_an_algorithm_other_than_hs256_is_rejected() {
     let claims = claims_without_grants();
     for algorithm in [Algorithm::HS384, Algorithm::HS512] {
         let token = sign(&Header::new(algorithm), &claims, &[1; 32]);
@@ -321,6 +321,6 @@ fn modified_or_truncated_token_is_rejected() {
 }
 
 #[test]
-fn a_key_does_not_print_its_secret() {
+fn debug_output_of_a_signing_key_omits_the_secret() {
     assert!(!format!("{:?}", key("first", "acme", 77)).contains("77"));
 }

@@ -441,7 +441,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_option_is_found_by_its_name_and_has_a_variable_of_its_own() {
+    fn every_option_can_be_looked_up_by_name_and_has_a_unique_environment_variable() {
         let mut variables: Vec<String> = ALL.into_iter().map(Spec::variable).collect();
         for spec in ALL {
             assert!(std::ptr::eq(find(spec.section, spec.name).unwrap(), spec), "{}", spec.field());

@@ -68,7 +68,7 @@ fn flags_win_over_variables_and_variables_over_the_file() {
 }
 
 #[test]
-fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
+fn unknown_toml_key_error_gives_the_line_and_the_most_similar_option() {
     assert_eq!(
         host_error("[host]\nzone = \"a\"\nlistne = \"127.0.0.1:1\"\n", &[], HostFlags::default()),
         "there is no option host.listne, set in conclave.toml line 3; the nearest is listen in [host]"
@@ -84,7 +84,7 @@ fn an_unknown_key_is_refused_with_its_line_and_the_nearest_name() {
 }
 
 #[test]
-fn an_unknown_variable_is_refused_with_the_nearest_name() {
+fn unknown_environment_variable_error_suggests_the_most_similar_name() {
     assert_eq!(
         host_error("", &[("CONCLAVE_HOST_ADVERTIZE", "a:1")], HostFlags::default()),
         "there is no option host.advertize, set by the variable CONCLAVE_HOST_ADVERTIZE; the nearest is \
@@ -159,7 +159,7 @@ fn exactly_one_of_token_and_token_file_is_required() {
 }
 
 #[test]
-fn non_loopback_listen_address_requires_insecure() {
+fn non_loopback_listen_address_requires_the_insecure_option() {
     let open = [("CONCLAVE_HOST_LISTEN", "10.0.0.1:7100")];
     assert!(host_error("", &open, HostFlags::default()).contains("set host.insecure"));
     let meant = [open[0], ("CONCLAVE_HOST_INSECURE", "true")];
@@ -170,7 +170,7 @@ fn non_loopback_listen_address_requires_insecure() {
 }
 
 #[test]
-fn wildcard_listen_address_requires_advertise() {
+fn wildcard_listen_address_requires_an_advertised_address() {
     let everywhere = [("CONCLAVE_HOST_LISTEN", "0.0.0.0:7100"), ("CONCLAVE_HOST_INSECURE", "true")];
     assert!(host_error("", &everywhere, HostFlags::default()).starts_with("host.advertise is not set"));
     let told = [everywhere[0], everywhere[1], ("CONCLAVE_HOST_ADVERTISE", "10.0.0.1:7100")];
@@ -178,7 +178,7 @@ fn wildcard_listen_address_requires_advertise() {
 }
 
 #[test]
-fn founding_host_must_be_listed_in_initial_hosts() {
+fn host_that_creates_a_cluster_must_be_listed_in_initial_hosts() {
     let founders = "[cluster]\ninitial_hosts = [\"127.0.0.1:7100\", \"127.0.0.1:7101\"]\n";
     let config = host(founders, &[], HostFlags::default()).unwrap();
     assert_eq!(

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn data_folder_check_returns_other_hosts_or_reports_a_configuration_mismatch() {
+    fn used_data_folder_passes_only_with_a_matching_configuration() {
         let root = tempfile::tempdir().expect("a folder");
         let hosts = FOUNDERS.split(',').map(str::to_owned).collect();
         let origin = Origin::founder(hosts, "127.0.0.1:7100").expect("a founder");

@@ -199,14 +199,14 @@ mod tests {
     }
 
     #[test]
-    fn unreachable_hosts_are_a_problem_only_if_one_is_needed_and_none_answers() {
+    fn unreachable_hosts_are_only_warnings_unless_the_node_needs_a_host_and_reaches_none() {
         assert_eq!(verdicts(&[Ok(0), away()], Need::AtLeastOneHost), [Verdict::Ok, Verdict::Warning]);
         assert_eq!(verdicts(&[away(), away()], Need::NoHosts), [Verdict::Warning; 2]);
         assert_eq!(verdicts(&[away(), away()], Need::AtLeastOneHost), [Verdict::Problem; 2]);
     }
 
     #[test]
-    fn peer_with_wrong_token_version_or_role_is_a_problem() {
+    fn peer_is_a_problem_if_its_token_or_version_differs_or_it_is_not_a_host() {
         let version = ProbeError::Refused("peer protocol versions differ: 2 here, 1 there".to_owned());
         let said = [Err(version), Err(ProbeError::Token), Err(ProbeError::NoHost)];
         assert_eq!(verdicts(&said, Need::NoHosts), [Verdict::Problem; 3]);

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn port_check_detects_free_port_conclave_node_other_program_and_bind_error() {
+    async fn port_check_tells_apart_free_used_by_conclave_used_by_others_and_unbindable() {
         let taken = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listen = Address::loopback(taken.local_addr().expect("an address").port());
         assert_eq!(read(&listen, async { true }).await, Port::Ours);

@@ -57,7 +57,7 @@ fn every_host_and_gateway_flag_sets_an_option() {
 }
 
 #[test]
-fn readme_commands_parse() {
+fn command_lines_from_the_readme_are_accepted() {
     for line in [
         "conclave rooms create my-room",
         "conclave rooms watch my-room",
@@ -106,7 +106,7 @@ fn readme_commands_parse() {
 }
 
 #[test]
-fn invalid_arguments_are_rejected_by_the_parser() {
+fn invalid_command_lines_are_rejected_by_the_parser() {
     for line in [
         "conclave rooms create My_Room",
         "conclave rooms watch my-room --topic everything",

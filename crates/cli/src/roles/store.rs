@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_that_lost_synced_writes_is_kept_aside_and_replaced() {
+    fn damaged_store_is_replaced_but_its_files_are_kept() {
         let root = tempfile::tempdir().expect("a folder");
         write_to_store_and_get_generation(root.path());
         fs::remove_file(root.path().join("store/SYNCED")).expect("damaged");

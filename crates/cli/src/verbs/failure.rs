@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failed_condition_and_an_absent_entry_have_their_own_exit_status() {
+    fn failed_condition_exits_with_3_absent_entry_with_4_and_other_errors_with_1() {
         assert_eq!(exit_status(&refused(ErrorReason::ConditionFailed)), 3);
         assert_eq!(exit_status(&refused(ErrorReason::EntryNotFound).context("reading")), 4);
         assert_eq!(exit_status(&refused(ErrorReason::RoomNotFound)), 1);
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn local_error_prints_no_reason() {
+    fn error_that_is_not_from_the_api_prints_no_reason_line() {
         assert_eq!(explain(&anyhow::anyhow!("no token")), "error: no token");
     }
 }

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn scopes_grant_what_they_name_and_nothing_else() {
+    fn scopes_grant_only_the_named_rights() {
         assert_eq!(given(&[]).expect("all"), Rights::admin());
         let some = given(&["messaging.read", "sync.read=notes/*", "sync=drafts/a"]).expect("scopes");
         let messaging = conclave_auth::MessagingRights { read: true, ..Default::default() };
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn state_scopes_grant_keys_in_the_given_order_and_no_documents() {
+    fn state_scopes_keep_their_order_and_grant_no_access_to_documents() {
         let path = |text: &str, read_only| GrantedPath { pattern: text.into(), read_only };
         let state = PathRights::Paths(vec![path("config/*", true), path("locks/a=b", false)]);
         let granted = given(&["state.read=config/*", "state=locks/a=b"]).expect("scopes");

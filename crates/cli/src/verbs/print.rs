@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_cell_is_printed_in_full_and_pads_no_other_row() {
+    fn overlong_cell_is_printed_in_full_without_widening_other_rows() {
         let long = "x".repeat(70_000);
         let records = [vec![json!(long), json!(1)], vec![json!("a"), json!(2)]];
         assert_eq!(table(&["name", "size"], &records), format!("NAME  SIZE\n{long}  1\na     2\n"));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn participant_is_not_reattached_while_a_change_is_in_flight() {
+    fn participant_is_not_reattached_while_an_attach_or_detach_frame_is_unanswered() {
         let mut presence = Presence::default();
         attach(&mut presence, b"first", attached(30));
         presence.ask();

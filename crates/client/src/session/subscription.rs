@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn confirmed_subscriptions_resume_after_their_cursor() {
+    fn confirmed_subscriptions_resume_after_the_last_revision_received() {
         let mut subscriptions = Subscriptions::default();
         let (log, _updates) = subscriptions.add(request("rooms/lab/messages")).expect("room for it");
         let (document, _updates_too) = subscriptions.add(request("rooms/lab/documents/a")).expect("room for it");
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn subscription_dropped_before_its_confirmation_is_unsubscribed_afterwards() {
+    fn subscription_dropped_before_the_host_confirms_it_is_unsubscribed_on_confirmation() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         assert_eq!(subscriptions.abandon(number), None);
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn full_buffer_returns_the_update_and_an_error_ends_the_subscription() {
+    fn update_is_handed_back_when_the_buffer_is_full_and_an_error_ends_the_subscription() {
         let mut subscriptions = Subscriptions::default();
         let (number, mut updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         subscriptions.begin(number);
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn resubscription_includes_earlier_credit() {
+    fn resubscribe_frame_includes_earlier_increases_of_the_delivery_limit() {
         let mut subscriptions = Subscriptions::default();
         let (number, _updates) = subscriptions.add(request("rooms/lab/queues/jobs")).expect("room for it");
         subscriptions.begin(number);

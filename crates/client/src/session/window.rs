@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_resends_only_unanswered_frames_in_order() {
+    fn reconnect_resends_only_unanswered_frames_in_order() {
         let mut window = window(10);
         fill(&mut window, &[Durable, Transient, Durable, Transient, Durable]);
         assert_eq!(sent(&mut window), [1, 2, 3, 4, 5]);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn restart_with_a_full_window_sends_all_remaining_frames() {
+    fn answered_frame_occupies_the_window_after_reconnect_until_earlier_frames_are_answered() {
         let mut window = window(2);
         fill(&mut window, &[Durable; 5]);
         assert_eq!(sent(&mut window), [1, 2]);
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn envelope_bytes_count_towards_the_window() {
+    fn sequence_and_acknowledged_fields_count_towards_the_window_byte_limit() {
         let mut window = Window::new(WindowLimits { frames: 10, bytes: 30 + 2 * ENVELOPE_BYTES });
         fill(&mut window, &[Durable; 3]);
         assert_eq!(sent(&mut window), [1, 2]);
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn abandon_reports_which_writes_were_already_sent() {
+    fn dropping_all_frames_reports_which_writes_were_already_sent() {
         let mut window = window(1);
         fill(&mut window, &[Durable, Durable]);
         assert_eq!(sent(&mut window), [1]);

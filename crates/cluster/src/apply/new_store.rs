@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn registering_an_older_store_is_refused_with_recovery_advice() {
+    fn node_that_registers_with_an_outdated_store_is_refused_and_told_how_to_recover() {
         let table = changed(Some(&active()), &register(3));
         let refused = apply(Some(&table), &register(2)).unwrap_err();
         assert_eq!(refused, MetaRefusal::OldStore { node: LOST, known: 3, given: 2 });
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn new_store_is_refused_if_the_lost_one_held_a_groups_only_replica() {
+    fn node_cannot_replace_a_lost_store_that_held_the_only_replica_of_a_group() {
         let mut table = active();
         table.shards[2].replicas.retain(|replica| replica.node == LOST);
         table.shards[2].preferred_leader = table.shards[2].replicas[0].replica;

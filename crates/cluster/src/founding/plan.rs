@@ -40,7 +40,7 @@ mod tests {
     use crate::table::NodeState as TableNodeState;
 
     #[test]
-    fn every_shard_gets_different_nodes_and_a_leader_among_them() {
+    fn planned_shard_has_replicas_on_distinct_nodes_and_its_leader_among_them() {
         let nodes: Vec<Node> = (1..=4)
             .map(|n| Node {
                 node: NodeUuid([n; 16]),

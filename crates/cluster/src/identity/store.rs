@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn unusable_store_keeps_the_first_reason_as_one_line() {
+    fn marking_a_store_unusable_twice_keeps_the_first_reason_and_truncates_it() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.verdict().condemn(&"é ".repeat(1_000)).expect("condemned");
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_with_a_cluster_id_counts_its_first_store_as_created() {
+    fn first_store_counts_as_created_once_the_identity_file_has_a_cluster_id() {
         let root = tempfile::tempdir().expect("a folder");
         let folder = open(root.path());
         folder.learn_cluster(ClusterUuid([3; 16])).expect("learned");

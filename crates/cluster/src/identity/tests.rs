@@ -34,7 +34,7 @@ fn reopened_folder_keeps_its_node_and_cluster_ids() {
 }
 
 #[test]
-fn folder_refuses_a_different_token_host_list_or_position() {
+fn data_folder_refuses_a_changed_token_host_list_or_position_in_the_host_list() {
     let root = tempfile::tempdir().unwrap();
     DataFolder::open(root.path(), &token(), founder()).unwrap();
     let open = |token: &str, origin| DataFolder::open(root.path(), &token.parse().unwrap(), origin).unwrap_err();
@@ -65,7 +65,7 @@ fn folder_with_unrelated_files_is_refused_and_not_modified() {
 }
 
 #[test]
-fn other_formats_and_damaged_identities_are_refused() {
+fn identity_file_that_is_damaged_or_has_another_format_version_is_refused() {
     let root = tempfile::tempdir().unwrap();
     DataFolder::open(root.path(), &token(), founder()).unwrap();
     let file = root.path().join(FILE);
@@ -82,7 +82,7 @@ fn other_formats_and_damaged_identities_are_refused() {
 }
 
 #[test]
-fn a_reloaded_folder_knows_what_another_process_wrote() {
+fn reload_reads_identity_changes_made_by_another_process() {
     let root = tempfile::tempdir().unwrap();
     let open = || DataFolder::open(root.path(), &token(), founder()).unwrap();
     let (waiting, other) = (open(), open());

@@ -125,7 +125,7 @@ proptest! {
 
     /// The generated editors paste oversized values, miss some updates, and have content from many Yjs clients.
     #[test]
-    fn editor_matches_the_room_after_applying_the_repair_update(
+    fn editor_matches_the_room_after_deleting_the_elements_that_the_room_omitted(
         seed in any::<u64>(), gc_mode in gc_mode(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
     ) {
         let (server, _) = session(seed, gc_mode, 40);
@@ -196,7 +196,7 @@ fn oversized_picture_is_reported_and_following_text_is_kept() {
 }
 
 #[test]
-fn large_picture_gets_its_own_part_and_text_is_split_small() {
+fn large_picture_stays_whole_in_one_part_while_long_text_is_split_into_small_parts() {
     let mut text = vec![4, 1, 1, b't'];
     number(2 << 20, &mut text);
     text.extend(vec![b'x'; 2 << 20]);
@@ -208,7 +208,7 @@ fn large_picture_gets_its_own_part_and_text_is_split_small() {
 }
 
 #[test]
-fn only_the_unstorable_values_of_an_update_are_omitted() {
+fn unsupported_content_is_omitted_and_the_rest_of_the_update_is_accepted() {
     let deep = [&[8, 1, 1, b't', 1][..], &[117, 1].repeat(65), &[126]].concat();
     let cases: [(&str, &[u8]); 5] = [
         ("a value in `t`, nested deeper than 64 levels", &deep),
@@ -232,7 +232,7 @@ fn only_the_unstorable_values_of_an_update_are_omitted() {
 /// `accept` reports the root type's name with each omitted element. Without truncation, one client message could make
 /// the server repeat a name of a million bytes a million times.
 #[test]
-fn long_root_type_name_is_truncated_in_the_report() {
+fn long_root_type_name_is_truncated_in_the_description_of_omitted_elements() {
     let mut block = vec![2, 1];
     number(10_000, &mut block);
     block.extend([b'n'; 10_000]);
@@ -245,7 +245,7 @@ fn long_root_type_name_is_truncated_in_the_report() {
 /// Yjs puts values that a client appends one after another into a single block. Only the invalid value may be omitted,
 /// not the whole block.
 #[test]
-fn unstorable_value_is_omitted_and_the_rest_of_its_block_is_kept() {
+fn too_deeply_nested_value_is_omitted_and_the_rest_of_its_block_is_kept() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
@@ -261,7 +261,7 @@ fn unstorable_value_is_omitted_and_the_rest_of_its_block_is_kept() {
 }
 
 #[test]
-fn leading_or_trailing_skip_block_does_not_reject_any_block() {
+fn leading_or_trailing_skip_block_is_dropped_and_the_other_blocks_are_accepted() {
     let (behind, letter): (&[u8], &[u8]) = (&[0x84, 1, 3, 1, b'x'], &[4, 1, 1, b't', 1, b'a']);
     let before = section(&[&[10, 4], behind], &[0]);
     let accepted = accept(&before, Some(&Clocks::from([(YjsClient(1), 4)])), usize::MAX).expect("can be read");
@@ -294,7 +294,7 @@ fn update_with_many_clock_gaps_is_not_processed_in_quadratic_time() {
 }
 
 #[test]
-fn blocks_after_a_clock_gap_are_deferred_and_the_gap_is_reported() {
+fn accept_holds_back_blocks_after_a_clock_gap_and_reports_the_missing_clock() {
     let [a, c, d] = [&[4, 1, 1, b't', 1, b'a'][..], &[0x84, 1, 2, 1, b'c'], &[0x84, 9, 0, 1, b'd']];
     // Client 1 has a clock gap. Client 9 depends on a block after the gap, and client 5 depends on client 9.
     let five = [&[2, 5, 0, 4, 1, 1, b't', 1, b'e'], d].concat();
@@ -321,7 +321,7 @@ fn blocks_after_a_clock_gap_are_deferred_and_the_gap_is_reported() {
 }
 
 #[test]
-fn update_that_starts_after_a_clock_gap_is_deferred() {
+fn accept_holds_back_an_update_that_starts_after_a_clock_gap() {
     let update = Bytes::from_static(&[1, 1, 1, 4, 0x84, 1, 3, 1, b'x', 0]);
     let accepted = accept(&update, Some(&Clocks::new()), usize::MAX).expect("can be read");
     assert_eq!(accepted.missing, [RequiredClock { client: YjsClient(1), clock: 4 }]);

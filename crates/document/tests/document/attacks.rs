@@ -63,7 +63,7 @@ fn declared_counts_larger_than_the_input_are_rejected() {
 }
 
 #[test]
-fn huge_collected_range_is_admitted_up_to_the_clock_limit() {
+fn garbage_collected_block_is_accepted_only_up_to_the_maximum_yjs_clock() {
     // A few bytes encode a block of 2^31 garbage-collected elements. The limit for a Yjs clock is 2^31 - 1.
     let beyond = [0x80, 0x80, 0x80, 0x80, 0x08];
     assert_eq!(admit(&[&[1, 1, 1, 0, 0], &beyond[..], &[0]].concat()), Err(UpdateError::Clock { limit: 0x7fff_ffff }));
@@ -135,7 +135,7 @@ fn encodings_that_yjs_and_yrs_never_write_are_rejected() {
 }
 
 #[test]
-fn too_many_bytes_and_clients_are_refused() {
+fn update_over_the_byte_limit_or_the_yjs_client_limit_is_rejected() {
     assert_eq!(
         validate(&vec![0; MAX_UPDATE_BYTES + 1]),
         Err(UpdateError::TooLarge { bytes: MAX_UPDATE_BYTES + 1, limit: MAX_UPDATE_BYTES })
@@ -164,7 +164,7 @@ fn update_with_cyclic_dependencies_is_rejected() {
 }
 
 #[test]
-fn required_clocks_are_reported_per_client() {
+fn validation_reports_which_clock_of_each_yjs_client_an_update_depends_on() {
     // Yjs client 5 inserts two letters (clocks 7..9) between the elements 2:3 and 4:9, written as client:clock. The
     // update also deletes elements of clients 5, 6 and 4.
     let update = [&[1, 1, 5, 7, 0xc4, 2, 3, 4, 9, 2, b'h', b'i'][..], &[3, 6, 2, 0, 2, 5, 1, 5, 1, 3, 8, 4, 1, 2, 1]];
@@ -187,7 +187,7 @@ fn required_clocks_are_reported_per_client() {
 }
 
 #[test]
-fn a_string_takes_a_clock_for_each_utf16_unit() {
+fn each_utf16_unit_of_a_string_advances_the_yjs_clock_by_one() {
     let text = "aé日𝄞";
     let update = one_block(4, &[&[text.len() as u8], text.as_bytes()].concat());
     assert_eq!(validate(&update).map(|clocks| clocks.added[0].to), Ok(5));
@@ -205,7 +205,7 @@ proptest! {
     /// Real updates consist mostly of small numbers. Random input made of small numbers therefore gets further through
     /// the parser than arbitrary bytes do.
     #[test]
-    fn validate_and_admit_agree_on_random_small_numbers(
+    fn validate_and_admit_report_the_same_clocks_for_random_input(
         bytes in proptest::collection::vec(prop_oneof![0_u8..12, Just(0x84), Just(0x44), Just(0x24), Just(0xc4), Just(0x87), 116_u8..128], 0..48),
     ) {
         if let (Ok(clocks), Ok(admitted)) = (validate(&bytes), admit(&bytes)) {

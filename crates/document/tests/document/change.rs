@@ -51,7 +51,7 @@ fn insert(at: impl Into<Option<u32>>, text: &str) -> TextEdit {
 }
 
 #[test]
-fn text_is_edited_at_units_of_utf_16() {
+fn text_edit_positions_are_counted_in_utf16_units() {
     let mut document = TestDocument::default();
     document.edit(&[insert(None, "héllo"), insert(None, " 🌍"), insert(0, ">")]).unwrap();
     assert_eq!(document.json(), json!({"text": ">héllo 🌍"}));
@@ -107,7 +107,7 @@ fn pieces(document: &TestDocument) -> String {
 }
 
 #[test]
-fn embed_counts_as_one_unit_when_checking_for_split_surrogate_pairs() {
+fn edit_inside_a_surrogate_pair_is_rejected_even_after_an_embed() {
     let mut document = text_with_picture();
     let edit = |at: u32, delete: u32| TextEdit { at: Some(at), delete, insert: String::new() };
     let mut error = |edit| document.edit(&[edit]).unwrap_err().to_string();
@@ -203,7 +203,7 @@ fn a_document_is_built_step_by_step_from_empty_values() {
 }
 
 #[test]
-fn emptied_root_type_keeps_its_kind() {
+fn root_map_or_array_keeps_its_type_after_its_last_entry_is_removed() {
     let mut document = TestDocument::default();
     document
         .patch(&json!([

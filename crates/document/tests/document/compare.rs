@@ -45,7 +45,7 @@ fn follow(mut json: Value, comparison: &Comparison) -> Value {
 }
 
 #[test]
-fn applying_a_comparison_turns_the_old_state_into_the_new() {
+fn applying_the_reported_differences_to_the_old_document_gives_the_new_one() {
     for seed in 0..200 {
         let (server, _) = session(seed, GcMode::Collects, 60);
         let states = [&[][..], &server.log[..server.log.len() / 2], &server.log];

@@ -34,7 +34,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
     #[test]
-    fn all_authors_and_the_server_agree(seed in any::<u64>(), gc_mode in gc_mode(), edits in 1_usize..120) {
+    fn concurrent_authors_and_the_server_end_with_the_same_document(seed in any::<u64>(), gc_mode in gc_mode(), edits in 1_usize..120) {
         let (server, authors) = session(seed, gc_mode, edits);
         let json = to_json(None, &server.log).expect("shows");
         for author in &authors {
@@ -65,7 +65,7 @@ proptest! {
     /// `cut` updates into one. The client receives a diff against the compacted document, and then each later update
     /// that the client lacks.
     #[test]
-    fn base_diff_and_missing_tail_bring_a_client_up_to_date(seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..80, cut in 0_usize..80) {
+    fn reconnecting_client_catches_up_from_a_compacted_document_and_later_updates(seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..80, cut in 0_usize..80) {
         let (server, authors) = session(seed, gc_mode, 80);
         let (left, cut) = (left.min(server.log.len()), cut.min(server.log.len()));
         let base = compact(None, &server.log[..cut], &clocks_of(&server, cut)).expect("compacts");
@@ -119,7 +119,7 @@ proptest! {
     }
 
     #[test]
-    fn replicas_that_edit_at_once_end_with_the_same_text(seed in any::<u64>(), steps in 1_usize..200) {
+    fn replicas_that_edit_concurrently_end_with_the_same_text(seed in any::<u64>(), steps in 1_usize..200) {
         let mut random = Random::new(seed);
         let mut server = Server::default();
         let mut replicas = [2, 9, 4].map(|client| (Replica::new(YjsClient(client)), 0));
@@ -181,7 +181,7 @@ fn replicas_converge_by_exchanging_state_vector_diffs() {
 }
 
 #[test]
-fn an_edit_beyond_the_end_changes_nothing() {
+fn edit_past_the_end_of_a_text_fails_and_changes_nothing() {
     let mut replica = Replica::new(YjsClient(1));
     assert!(replica.insert("text", 1, "x").is_err());
     assert!(replica.delete("text", 0, 1).is_err());

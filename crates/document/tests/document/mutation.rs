@@ -30,7 +30,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
     #[test]
-    fn corrupted_update_that_passes_admission_is_safe_to_apply(seed in any::<u64>(), collects in any::<bool>()) {
+    fn corrupted_update_that_passes_validation_is_safe_to_apply(seed in any::<u64>(), collects in any::<bool>()) {
         let gc_mode = if collects { GcMode::Collects } else { GcMode::KeepsSubdocuments };
         let (server, authors) = session(seed, gc_mode, 30);
         let mut random = Random::new(seed ^ 0x7a);

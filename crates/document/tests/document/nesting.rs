@@ -92,7 +92,7 @@ fn single_update_beyond_the_nesting_limit_is_rejected() {
 }
 
 #[test]
-fn a_thread_of_300_replies_is_read_edited_and_deleted_on_a_small_stack() {
+fn arrays_nested_300_deep_can_be_compacted_read_and_deleted_on_a_small_stack() {
     on_a_small_stack(|| {
         let mut tail: Vec<Bytes> = (0..300).map(|clock| nested(clock, 1)).collect();
         let clocks = Clocks::from([(CLIENT, 300)]);

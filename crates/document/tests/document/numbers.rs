@@ -79,7 +79,7 @@ fn numbers_round_trip_through_a_patch() {
 }
 
 #[test]
-fn inexact_number_is_rejected_with_its_operation_index() {
+fn patch_with_a_number_that_would_lose_precision_fails_and_names_the_operation() {
     let error = |number: &str| {
         let text =
             format!(r#"[{{"op":"add","path":"/a","value":{{}}}},{{"op":"add","path":"/a/b","value":[{number}]}}]"#);

@@ -84,7 +84,7 @@ fn element_whose_parent_is_not_a_type_is_garbage_collected() {
 }
 
 #[test]
-fn last_of_several_elements_under_one_key_wins() {
+fn update_with_several_values_for_one_map_key_keeps_the_last_value() {
     let map = [TYPE, 1, 1, b'l', MAP];
     let entry = [VALUES | KEYED, 0, 1, 0, 1, b'k', 3, 120, 121, 126];
     let beside = [VALUES | BEHIND, 1, 1, 1, 120];
@@ -101,7 +101,7 @@ fn last_of_several_elements_under_one_key_wins() {
 /// The second update puts two values under one map key, so Conclave rewrites the update before applying it. The second
 /// update also repeats the letter "a" that the first update inserted.
 #[test]
-fn corrected_update_keeps_the_known_elements_that_it_repeats() {
+fn update_that_needs_a_position_fix_may_repeat_known_elements() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
     let entry = [1, 1, 0, VALUES | KEYED, 1, 1, b'm', 1, b'k', 2, 120, 121];
     let tail = [
@@ -116,7 +116,7 @@ fn corrected_update_keeps_the_known_elements_that_it_repeats() {
 /// The new block reuses ids of elements that the document already has, but names a different parent. The server rejects
 /// an update with this conflict, but a client may still receive one.
 #[test]
-fn block_overlapping_known_elements_continues_after_them() {
+fn block_that_reuses_known_ids_adds_its_new_elements_after_the_known_ones() {
     let mut replica = Replica::new(YjsClient(9));
     replica.apply(&map()).expect("applies");
     let elsewhere = [TEXT | KEYED, 1, 1, b'm', 1, b'k', 3, b'e', b'f', b'g'];

@@ -114,7 +114,7 @@ proptest! {
     }
 
     #[test]
-    fn parts_of_a_split_diff_bring_a_document_up_to_date(
+    fn applying_all_parts_of_a_split_diff_equals_applying_the_diff(
         seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..50, max in SMALL_PART_BYTES..4_000,
     ) {
         let (server, authors) = large_session(seed, gc_mode);
@@ -128,7 +128,7 @@ proptest! {
     /// A client edits the document after receiving only the first parts of a split update. The client may insert in the
     /// middle of a Yjs block whose second half has not arrived yet.
     #[test]
-    fn edits_made_between_two_parts_converge_with_the_unsplit_update(
+    fn client_that_edits_while_receiving_a_split_update_still_converges(
         seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
     ) {
         let (_, authors) = large_session(seed, gc_mode);
@@ -153,7 +153,7 @@ proptest! {
     /// An editor with garbage collection turned off includes deleted content in its updates. Stripping the deleted
     /// content from an update must not change the resulting document.
     #[test]
-    fn collecting_deleted_content_before_sending_keeps_the_document_equal(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
+    fn stripping_deleted_content_from_an_update_does_not_change_the_document(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
         let (_, authors) = large_session(seed, GcMode::KeepsSubdocuments);
         let whole = authors[0].encode();
         let collected = collect(&whole);
@@ -241,7 +241,7 @@ fn section(blocks: &[&[u8]], deleted: &[u8]) -> Bytes {
 }
 
 #[test]
-fn an_update_that_fits_is_not_copied() {
+fn split_returns_an_update_within_the_size_limit_without_copying_it() {
     let update = section(&[&[4, 1, 1, b't', 1, b'a']], &[0]);
     let parts = split(&update, update.len()).expect("fits");
     assert_eq!(parts.iter().map(|part| part.as_ptr()).collect::<Vec<_>>(), [update.as_ptr()]);
@@ -249,7 +249,7 @@ fn an_update_that_fits_is_not_copied() {
 }
 
 #[test]
-fn a_block_is_cut_as_yjs_cuts_it() {
+fn splitting_inside_a_block_gives_the_same_bytes_as_yjs() {
     // The update inserts a text between the first element of Yjs client 7 and the first element of Yjs client 9.
     let text = Bytes::from([&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 9][..], "a𝄞𝄞".as_bytes(), &[0]].concat());
     let first = [&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 5], "a𝄞".as_bytes(), &[0]].concat();
@@ -285,7 +285,7 @@ fn indivisible_element_over_the_limit_fails_with_too_large() {
 }
 
 #[test]
-fn deletions_come_last_and_are_cut_by_range() {
+fn split_puts_deletions_after_all_insertions() {
     let ranges: Vec<u8> = (0..60).flat_map(|range| [range * 2, 1]).collect();
     let text = [&[4, 1, 1, b't', 120][..], &[b'x'; 120]].concat();
     let blocks = section(&[&text], &[]);
@@ -300,7 +300,7 @@ fn deletions_come_last_and_are_cut_by_range() {
 }
 
 #[test]
-fn split_orders_each_client_after_its_dependencies() {
+fn update_with_many_yjs_clients_is_split_in_dependency_order() {
     // Build one update in which each Yjs client inserts a letter after the letter of the client with the next lower id.
     // Encode the clients in descending order of id, as Yjs does.
     const CLIENTS: u64 = 25_000;
@@ -323,7 +323,7 @@ fn split_orders_each_client_after_its_dependencies() {
 }
 
 #[test]
-fn split_interleaves_two_clients_that_typed_alternately() {
+fn update_of_two_alternating_typists_splits_into_few_valid_parts() {
     let (mut one, mut other) = (Replica::new(YjsClient(1)), Replica::new(YjsClient(2)));
     for letter in 0..400 {
         other.apply(&one.insert("text", letter * 2, "a").expect("inserts")).expect("applies");
@@ -357,7 +357,7 @@ fn parts_never_exceed_the_maximum_update_size() {
 }
 
 #[test]
-fn concurrent_insert_at_a_split_point_keeps_its_position() {
+fn insert_made_between_two_parts_of_a_split_paste_keeps_its_position() {
     let mut replica = Replica::new(YjsClient(1 << 40));
     replica.insert("text", 0, "before after").expect("inserts");
     replica.insert("text", 7, &"pasted ".repeat(30)).expect("inserts");
@@ -396,7 +396,7 @@ fn splitting_overwritten_map_values_keeps_the_last_value() {
 /// The limit on the number of elements bounds memory use. A deleted range can take as little as two bytes when encoded,
 /// but ten times as much when decoded.
 #[test]
-fn message_over_the_element_limit_is_rejected() {
+fn splitting_an_update_with_too_many_deleted_ranges_fails() {
     let deleting = |ranges: u64| {
         let mut message = vec![0, 1, 1];
         number(ranges, &mut message);

@@ -47,7 +47,7 @@ fn root_type_kind_is_inferred_from_its_content() {
 }
 
 #[test]
-fn a_root_element_shows_its_attributes_beside_its_children() {
+fn xml_root_element_renders_as_json_with_attributes_and_children() {
     let json = shown(|txn| {
         txn.get_or_insert_map("root").insert(txn, "class", "wide");
         txn.get_or_insert_xml_fragment("root").push_back(txn, XmlElementPrelim::empty("p"));

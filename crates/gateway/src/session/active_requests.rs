@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn request_ended_before_its_reply_is_not_resent_to_a_new_host() {
+    fn request_cancelled_before_its_reply_is_not_resent_to_a_new_host() {
         let mut active_requests = active_requests();
         let begun = send(&mut active_requests, 1, 1, subscribe("one", 0));
         assert_eq!(unsubscribe(&mut active_requests, 1), Some(1), "to be sent again behind it");
@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn credit_is_merged_into_the_subscription_without_using_more_memory() {
+    fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
         let budget = RetainedBudget::new(1 << 20);
         let mut active_requests = ActiveRequests::new(budget.clone());
         let credit = |events| Asked::Credit(Credit { events });
@@ -484,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn request_with_sequence_zero_is_active_without_a_reply() {
+    fn request_with_sequence_number_zero_is_resent_on_failover_without_needing_a_reply() {
         let mut active_requests = active_requests();
         send(&mut active_requests, 0, 1, subscribe("one", 4));
         send(&mut active_requests, 0, 0, attach("guest"));
@@ -494,7 +494,7 @@ mod tests {
     }
 
     #[test]
-    fn ended_requests_release_their_budget() {
+    fn ending_a_request_returns_its_bytes_to_the_memory_budget() {
         let budget = RetainedBudget::new(1 << 20);
         let mut active_requests = ActiveRequests::new(budget.clone());
         for round in 0..3 {
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn request_over_budget_is_reported_once_as_ended_on_failover() {
+    fn failover_sends_one_error_for_each_request_that_was_too_large_to_keep() {
         let budget = RetainedBudget::new(60);
         let mut active_requests = ActiveRequests::new(budget.clone());
         begin(&mut active_requests, 1, 1, subscribe("one", 0));

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn appended_frame_is_resent_and_released_with_its_request() {
+    fn cancelling_frame_is_resent_and_freed_together_with_the_request_it_cancels() {
         let mut ledger = ledger();
         for sequence in 1..=2 {
             ledger.keep(sequence, FrameClass::Transient, frame(sequence));
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn long_waiting_request_does_not_cause_answered_frames_to_pile_up() {
+    fn answered_frames_are_removed_even_behind_a_long_waiting_request() {
         let mut ledger = ledger();
         ledger.keep(1, FrameClass::Transient, frame(1));
         for sequence in 2..=10_000 {
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn ledgers_share_one_budget_and_release_their_bytes() {
+    fn sessions_share_one_memory_budget_for_unanswered_frames_and_release_it() {
         let budget = RetainedBudget::new(10);
         let mut greedy = Ledger::new(0, budget.clone());
         greedy.keep(1, FrameClass::Durable, Bytes::from(vec![0; 12]));

@@ -256,7 +256,7 @@ pub mod tests {
     }
 
     #[tokio::test]
-    async fn permit_granted_during_a_slow_write_passes_to_the_next_waiter() {
+    async fn editor_blocked_on_a_write_gives_the_large_message_permit_to_the_next_editor() {
         let large_messages = Arc::new(Semaphore::new(1));
         let held = large_messages.clone().acquire_owned().await.unwrap();
         let mut turns = PollSemaphore::new(large_messages.clone());
@@ -298,7 +298,7 @@ pub mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn editor_waiting_for_a_large_message_permit_still_gets_the_session_status() {
+    async fn editor_with_a_queued_large_message_is_closed_when_its_session_fails() {
         let ctx = ctx();
         let _turn_of_another = ctx.core.large_messages.acquire().await.unwrap();
         assert_eq!(served(&ctx).await, Some(Close::TRY_AGAIN), "the session's last word");

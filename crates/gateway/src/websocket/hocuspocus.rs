@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idle_socket_gets_the_keep_alive_for_its_provider_version() {
+    async fn idle_socket_gets_the_keep_alive_message_that_its_hocuspocus_version_expects() {
         let (mut page, serving) = page().await;
         let opened = Instant::now();
         assert_eq!(next(&mut page).await, [0, 1, 1, 0], "no token has come yet");

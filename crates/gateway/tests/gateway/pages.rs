@@ -12,7 +12,7 @@ use crate::in_time;
 use crate::scripted::ScriptedHost;
 
 #[tokio::test]
-async fn rooms_of_two_shards_come_in_two_pages_if_they_exceed_one_message() {
+async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_size() {
     const MORE_THAN_HALF: usize = 3 << 20;
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;

@@ -108,7 +108,7 @@ async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
 }
 
 #[tokio::test]
-async fn stream_without_elements_is_reopened_with_the_original_request() {
+async fn failover_before_the_first_response_reopens_the_stream_with_the_original_request() {
     let mut fixture = Fixture::set().await;
     let mut stream = fixture.follow(3).await;
     let [first_host, second_host, _] = &mut fixture.hosts;
@@ -122,7 +122,7 @@ async fn stream_without_elements_is_reopened_with_the_original_request() {
 }
 
 #[tokio::test]
-async fn stream_without_a_cursor_restarts_after_failover() {
+async fn ephemeral_message_stream_is_reopened_with_the_original_request_after_failover() {
     let mut fixture = Fixture::set().await;
     let request = ReceiveEphemeralRequest { parent: "rooms/lab".to_owned(), participant_uid: "uid".to_owned() };
     let mut messaging = fixture.messaging().await;
@@ -143,7 +143,7 @@ async fn stream_without_a_cursor_restarts_after_failover() {
 }
 
 #[tokio::test]
-async fn consumer_keeps_its_stream_id_after_failover() {
+async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover() {
     let mut fixture = Fixture::set().await;
     let request = ConsumeItemsRequest {
         parent: "rooms/lab/queues/jobs".to_owned(),
@@ -209,7 +209,7 @@ async fn consumed(fixture: &mut Fixture) -> (ConsumeItemsRequest, Streaming<Cons
 }
 
 #[tokio::test]
-async fn gateway_reports_disconnect_of_a_consumers_client_to_the_leader() {
+async fn gateway_tells_the_leader_when_a_queue_consumer_disconnects() {
     let mut fixture = Fixture::set().await;
     let (request, stream, mut call) = consumed(&mut fixture).await;
     drop(stream);
@@ -226,7 +226,7 @@ async fn gateway_reports_disconnect_of_a_consumers_client_to_the_leader() {
 }
 
 #[tokio::test]
-async fn stopping_gateway_reports_no_disconnect() {
+async fn gateway_shutdown_does_not_report_queue_consumers_as_disconnected() {
     let mut fixture = Fixture::set().await;
     let (_, mut stream, mut call) = consumed(&mut fixture).await;
     fixture.front.stop.cancel();
@@ -287,7 +287,7 @@ async fn invalid_stream_requests_are_rejected_by_the_gateway() {
 }
 
 #[tokio::test]
-async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
+async fn server_stream_moves_from_a_hung_host_to_the_newly_announced_leader() {
     let mut fixture = Fixture::set().await;
     fixture.front.announce(0, 1);
     let mut stream = fixture.follow(0).await;
@@ -303,7 +303,7 @@ async fn gateway_leaves_a_hung_host_when_a_new_leader_is_announced() {
 }
 
 #[tokio::test]
-async fn idle_stream_gets_empty_batches() {
+async fn idle_stream_gets_empty_batches_as_keep_alives() {
     let options = GatewayOptions { max_stream_idle: Duration::from_millis(50), ..Default::default() };
     let mut fixture = Fixture::with(options).await;
     let mut stream = fixture.follow(0).await;
@@ -319,7 +319,7 @@ async fn idle_stream_gets_empty_batches() {
 }
 
 #[tokio::test]
-async fn empty_batch_before_the_first_element_repeats_the_cursor_of_the_request() {
+async fn keep_alive_before_any_host_response_carries_the_revision_from_the_request() {
     let options = GatewayOptions { max_stream_idle: Duration::from_millis(50), ..Default::default() };
     let mut fixture = Fixture::with(options).await;
     let mut stream = fixture.follow(3).await;
@@ -329,7 +329,7 @@ async fn empty_batch_before_the_first_element_repeats_the_cursor_of_the_request(
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_ends_the_stream_at_the_host() {
+async fn client_disconnect_ends_the_server_stream_on_the_host() {
     let mut fixture = Fixture::set().await;
     let mut stream = fixture.follow(0).await;
     let mut call = fixture.hosts[0].call().await;
@@ -393,7 +393,7 @@ async fn stopping_gateway_ends_streams_with_a_retry_delay() {
 }
 
 #[tokio::test]
-async fn server_streams_have_a_separate_concurrency_limit() {
+async fn server_streams_and_unary_calls_have_separate_concurrency_limits() {
     let mut fixture = Fixture::with(GatewayOptions { max_streams: 2, max_calls: 1, ..Default::default() }).await;
     let mut open = Vec::new();
     for _ in 0..2 {

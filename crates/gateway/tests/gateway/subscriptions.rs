@@ -168,7 +168,7 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
 }
 
 #[tokio::test]
-async fn unsubscribe_before_the_reply_is_resent_to_the_next_leader() {
+async fn failover_resends_unanswered_subscribe_together_with_the_unsubscribe_that_followed() {
     let mut fixture = Fixture::set().await;
     fixture.ask(1, 1, Asked::Subscribe(messages_subscription(0))).await;
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
@@ -187,7 +187,7 @@ async fn unsubscribe_before_the_reply_is_resent_to_the_next_leader() {
 }
 
 #[tokio::test]
-async fn subscription_restored_by_the_client_survives_failover() {
+async fn subscription_that_the_client_resumed_is_resent_to_the_next_leader() {
     let mut fixture = Fixture::set().await;
     fixture.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
     fixture.ask(0, 1, Asked::Subscribe(document_subscription(4))).await;
@@ -211,7 +211,7 @@ async fn subscription_survives_repeated_failovers() {
 }
 
 #[tokio::test]
-async fn subscription_credit_survives_repeated_failovers() {
+async fn flow_control_credit_of_a_subscription_survives_repeated_failovers() {
     let mut fixture = Fixture::set().await;
     fixture.subscribe(1, 1, queue_subscription(0, 0)).await;
     fixture.subscribe(2, 2, queue_subscription(0, 4)).await;
@@ -243,7 +243,7 @@ async fn subscription_credit_survives_repeated_failovers() {
 }
 
 #[tokio::test]
-async fn credit_for_an_unanswered_subscribe_is_resent_after_it() {
+async fn failover_resends_unanswered_subscribe_and_then_its_flow_control_credit() {
     let mut fixture = Fixture::set().await;
     fixture.ask(1, 1, Asked::Subscribe(queue_subscription(0, 0))).await;
     fixture.ask(0, 1, credit(5)).await;
@@ -284,7 +284,7 @@ async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
 }
 
 #[tokio::test]
-async fn failed_participant_reattachment_is_reported_and_not_retried() {
+async fn error_when_participant_rejoins_after_failover_reaches_client_and_is_not_retried() {
     let mut fixture = Fixture::set().await;
     let attached = Said::AttachParticipant(Box::default());
     fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
@@ -300,7 +300,7 @@ async fn failed_participant_reattachment_is_reported_and_not_retried() {
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]
-async fn subscription_too_large_to_retain_is_reported_as_ended_on_failover() {
+async fn subscription_over_the_gateways_size_limit_ends_with_an_error_on_failover() {
     let mut fixture = Fixture::set().await;
     let large = |subscription: u64| {
         let state_vector = Bytes::from(vec![subscription as u8; LARGE_BYTES]);

@@ -114,7 +114,7 @@ async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
 /// Version 2 of the Hocuspocus client library never reconnects after close code 4401, so the gateway closes its socket
 /// with 4205 instead.
 #[tokio::test]
-async fn old_hocuspocus_provider_gets_a_reconnect_code_when_its_token_expires() {
+async fn old_hocuspocus_client_gets_a_close_code_that_makes_it_reconnect_when_its_token_expires() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     say(&mut editor, &named("a", &websockets::unversioned_token_message(&short()))).await;

@@ -244,7 +244,7 @@ async fn missing_document_and_host_errors_map_to_close_codes() {
 }
 
 #[tokio::test]
-async fn an_editor_keeps_its_socket_while_its_host_is_lost() {
+async fn editor_socket_stays_open_when_the_host_crashes() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, &format!("/yjs/lab/notes/a?token={}", token())).await;
     let mut call = open(&mut host, &mut editor).await;
@@ -286,7 +286,7 @@ pub fn with_token(token: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn old_hocuspocus_providers_get_a_denial_instead_of_a_close_message() {
+async fn old_hocuspocus_clients_get_a_permission_denied_message_instead_of_a_close_message() {
     let (mut host, front) = fixture().await;
     for (token, kind) in [(unversioned_token_message(&token()), 2), (with_token(&token()), 7)] {
         let mut editor = connect(&front, "/hocuspocus/lab").await;
@@ -320,7 +320,7 @@ async fn reopened_document_resubscribes_with_its_new_state_vector() {
 }
 
 #[tokio::test]
-async fn hocuspocus_editor_receives_updates_while_its_own_are_blocked() {
+async fn hocuspocus_editor_receives_updates_while_the_host_answers_none_of_its_pushes() {
     /// More updates than the gateway can hold in its unanswered pushes and all its buffers.
     const UPDATES: usize = 20_000;
     let (mut host, front) = fixture().await;

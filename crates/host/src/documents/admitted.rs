@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn update_may_depend_on_updates_still_in_flight() {
+    fn update_may_depend_on_updates_that_are_proposed_but_not_yet_applied() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 3)]), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 3, 5), &tables), Verdict::Propose);
         assert_eq!(check_update(&mut admitted, &adds(1, 5, 6), &tables), Verdict::Propose);
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_document_admits_updates_that_start_at_clock_zero() {
+    fn updates_to_a_new_document_are_accepted_only_if_their_clocks_start_at_zero() {
         let (tables, mut admitted) = (Tables::default(), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_failure_all_updates_are_proposed_until_none_is_in_flight() {
+    fn failed_proposal_disables_the_clock_check_until_pending_updates_finish() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(check_update(&mut admitted, &adds(1, 1, 2), &tables), Verdict::Propose);
@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn refresh_sees_updates_committed_by_an_earlier_leader() {
+    fn reloading_the_state_vector_picks_up_updates_committed_by_an_earlier_leader() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         assert_eq!(check_update(&mut admitted, &adds(2, 4, 5), &tables), Verdict::Gap);
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_the_document_skips_gap_checks_until_no_update_is_in_flight() {
+    fn replacing_the_document_disables_the_clock_check_until_pending_updates_finish() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 9, 10), &tables), Verdict::Propose);
         tables.document.set(Some(DocumentNumber(2)));
@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn full_document_accepts_known_updates_and_limited_deletions() {
+    fn document_at_size_limit_accepts_only_duplicate_updates_and_a_few_deletions() {
         let (tables, mut admitted) = (Tables::holding(&[(1, 9)]), Admitted::default());
         tables.bytes.set(MAX_DOCUMENT_BYTES);
         let deletion = UpdateClocks { deletes: true, ..UpdateClocks::default() };
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_updates_count_toward_the_clock_cache_limit() {
+    fn yjs_clients_of_refused_updates_count_toward_the_limit_of_cached_clocks() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         assert_eq!(check_update(&mut admitted, &adds(1, 0, 1), &tables), Verdict::Propose);
         for client in 2..=MAX_CLOCKS as u64 + 1 {
@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_check_is_skipped_when_a_document_has_too_many_clients() {
+    fn clock_check_is_skipped_when_a_document_has_too_many_yjs_clients() {
         let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
         for client in 0..=MAX_CLOCKS as u64 {
             assert_eq!(check_update(&mut admitted, &adds(client, 0, 1), &tables), Verdict::Propose);
@@ -444,7 +444,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn admission_never_refuses_an_update_that_apply_would_accept(steps in steps()) {
+        fn leader_never_refuses_an_update_that_the_state_machine_would_accept(steps in steps()) {
             let (tables, mut admitted) = (Tables::holding(&[]), Admitted::default());
             let mut in_flight: VecDeque<UpdateClocks> = VecDeque::new();
             for step in steps {

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn several_deletions_request_one_sweep() {
+    fn several_deletions_request_only_one_scan_for_leftover_data() {
         let marks = Marks::default();
         marks.mark(&[Effect::DocumentDropped { room: ROOM, document: DocumentNumber(1) }]);
         marks.mark(&[Effect::RoomDeleted { room: ROOM }]);

@@ -192,13 +192,13 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_the_table_does_not_list_is_not_ready() {
+    fn host_missing_from_the_cluster_table_is_not_ready() {
         let missing = readiness_of_new_process(&HostView { replicas: None, takes_writes: true }).expect("not ready");
         assert_eq!(missing, "the cluster's table does not list this host with its store yet");
     }
 
     #[test]
-    fn a_host_that_is_being_rebuilt_names_the_replicas_that_it_lacks() {
+    fn not_ready_message_names_missing_non_voting_and_lagging_replicas() {
         let learner = ReplicaView { has_vote: false, ..CAUGHT_UP };
         let behind = ReplicaView { entries_behind: Some(CAUGHT_UP_WITHIN + 1), ..CAUGHT_UP };
         let unknown = ReplicaView { entries_behind: None, ..CAUGHT_UP };

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_store_is_reclaimed_less_often() {
+    fn disk_space_of_a_large_store_is_reclaimed_less_often() {
         assert_eq!(pause_after(100 << 20), PAUSE);
         assert_eq!(pause_after(10 << 30), Duration::from_secs(2_560));
     }

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_step_is_followed_by_a_longer_pause() {
+    fn slow_scrub_step_is_followed_by_a_longer_pause() {
         assert_eq!(pause_after(Duration::from_millis(1)), PAUSE);
         assert_eq!(pause_after(Duration::from_millis(10)), Duration::from_millis(990));
     }

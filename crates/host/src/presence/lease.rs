@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn held_lease_starts_to_expire_only_after_release() {
+    fn lease_does_not_expire_while_held_and_restarts_when_released() {
         let lease = Lease::new(LENGTH_MS, START);
         lease.hold();
         let released = START.plus_ms(60_000);

@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_comes_from_the_request_or_from_the_token() {
+    fn participant_role_comes_from_the_request_and_defaults_to_the_tokens_role() {
         let role = |token, asked: &str| {
             let request = v1::AttachParticipantRequest { role: asked.into(), ..Default::default() };
             attaching(&claims(token), None, request).expect("a good role").role
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_attach_field_is_named_in_the_error() {
+    fn attach_request_with_an_oversized_field_is_refused_and_the_error_names_the_field() {
         let limits = [
             (asked("ada"), None),
             (v1::AttachParticipantRequest { role: "x".repeat(64), ..asked("") }, Some("role")),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn uid_round_trips_as_text_and_is_rejected_in_a_session() {
+    fn participant_uid_round_trips_as_text_and_a_session_attach_must_not_send_one() {
         let one = ParticipantUid([7; 16]);
         assert_eq!(uid("uid", &uid_text(one)).expect("a uid"), Some(one));
         assert_eq!(uid("uid", "").expect("none"), None);

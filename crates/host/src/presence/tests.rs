@@ -123,7 +123,7 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
 }
 
 #[test]
-fn empty_room_has_no_presence_deadline() {
+fn presence_timer_stops_after_the_last_participant_has_left() {
     let (clock, presence) = presence();
     let hub = Hub::default();
     assert_eq!(presence.expire_leases_and_publish_changes(&hub), None);
@@ -142,7 +142,7 @@ fn empty_room_has_no_presence_deadline() {
 }
 
 #[test]
-fn presence_task_is_woken_when_work_is_due_before_its_deadline() {
+fn attach_and_finding_an_expired_lease_wake_the_presence_task_but_renewal_does_not() {
     let (clock, presence) = presence();
     let is_woken = |presence: &Presence| {
         use futures::FutureExt;
@@ -161,7 +161,7 @@ fn presence_task_is_woken_when_work_is_due_before_its_deadline() {
 }
 
 #[test]
-fn held_participant_expires_one_lease_after_release() {
+fn participant_stays_while_its_lease_is_held_and_expires_one_lease_length_after_release() {
     let (clock, presence) = presence();
     let ada = attach(&presence, "ada", None);
     let uid = uid("uid", &ada.uid).expect("a uid").expect("a uid");
@@ -236,7 +236,7 @@ fn a_page_of_large_participants_stays_below_4_mib() {
 }
 
 #[test]
-fn resolve_separates_attached_names_from_missing_ones() {
+fn lookup_by_names_returns_the_attached_participants_and_the_unknown_names() {
     let (_, presence) = presence();
     attach(&presence, "ada", Some(ADA));
     attach(&presence, "bob", None);
@@ -270,7 +270,7 @@ fn detach_for_another_room_or_by_a_non_owner_is_refused() {
 }
 
 #[test]
-fn a_deleted_room_is_forgotten_with_its_sessions() {
+fn deleting_a_room_removes_its_participants_and_their_session_leases() {
     let (_, presence) = presence();
     attach(&presence, "ada", Some(ADA));
     presence.forget_room(ROOM);

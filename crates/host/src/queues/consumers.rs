@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_stream_supersedes_the_older_and_waits_until_it_stops_leasing() {
+    fn new_stream_of_a_consumer_ends_the_old_stream_and_waits_until_the_old_one_stops_leasing() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "1");
         let takes = first.alone().now_or_never().expect("nobody was before");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn disconnect_ends_only_the_named_stream_and_newer_streams_wait_for_its_placeholder() {
+    fn disconnect_ends_only_the_matching_stream_and_blocks_new_streams_while_it_is_recorded() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "first");
         assert!(consumers.replace(id("ada", "worker"), "another").is_none());

@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn forwarded_wakeup_reaches_each_later_waiter_once_and_waiters_keep_their_order() {
+    fn waiter_that_cannot_take_items_wakes_the_next_waiter_and_keeps_its_position() {
         let waiters = Waiters::default();
         let mut places = [0, 1, 2].map(|_| waiters.join(room(), &queue()));
         waiters.wake_one(room(), &queue());
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn full_consumer_is_woken_when_it_holds_fewer_deliveries() {
+    fn consumer_at_its_delivery_limit_is_woken_when_one_of_its_deliveries_ends() {
         let waiters = Waiters::default();
         let mut full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         assert!(full.freed().now_or_never().is_none());
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn wake_consumers_wakes_only_full_consumers_and_wake_queue_wakes_all() {
+    fn raising_the_limit_wakes_only_consumers_at_the_limit_and_deleting_the_queue_wakes_all() {
         let waiters = Waiters::default();
         let other: QueueName = "other".parse().expect("a valid name");
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_kept_for_queues_without_waiters() {
+    fn wait_list_is_removed_when_its_last_waiter_leaves() {
         let waiters = Waiters::default();
         drop(waiters.join(room(), &queue()));
         assert!(waiters.queues.lock().is_empty());

@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_two_hours_ahead_starts_at_most_one_second_ahead() {
+    fn leader_with_a_wall_clock_two_hours_fast_starts_one_second_ahead_of_the_median() {
         let median = Timestamp(1_000_000);
         let mut clock = LeaderClock::start(Timestamp(0), Timestamp(1_000_000 + 2 * HOUR_MS), median, secs(5));
         assert_eq!(clock.stamp(secs(5), median), Timestamp(1_001_000));
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn time_follows_the_monotonic_clock() {
+    fn leader_clock_advances_by_the_elapsed_monotonic_time() {
         let start = Timestamp(1_000_000);
         let mut clock = LeaderClock::start(Timestamp(0), start, start, secs(100));
         assert_eq!(clock.stamp(secs(160), start.plus_ms(60_000)), start.plus_ms(60_000));
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn outdated_monotonic_reading_does_not_move_the_clock() {
+    fn monotonic_reading_older_than_the_previous_one_does_not_move_the_leader_clock() {
         let start = Timestamp(1_000_000);
         let mut clock = LeaderClock::start(Timestamp(0), start, start, secs(10));
         let first = clock.stamp(secs(20), start.plus_ms(10_000));
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_three_clocks_cannot_move_the_median() {
+    fn one_clock_far_ahead_does_not_move_the_median() {
         let honest = Timestamp(1_000);
         let median = |own, others: &[Timestamp]| lower_median(Timestamp(0), own, others.iter().copied());
         assert_eq!(median(honest, &[Timestamp(1_001), Timestamp(u64::MAX)]), Timestamp(1_001));
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn median_ignores_a_clock_hours_behind_unless_all_are() {
+    fn median_ignores_a_clock_that_is_hours_behind_unless_all_clocks_are_behind() {
         let (now, applied) = (Timestamp(10 * HOUR_MS), Timestamp(10 * HOUR_MS - 8_000));
         let behind = Timestamp(8 * HOUR_MS);
         assert_eq!(lower_median(applied, now, [behind]), now);
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_two_hours_behind_starts_at_most_one_second_behind() {
+    fn leader_with_a_wall_clock_two_hours_slow_starts_one_second_behind_the_median() {
         let median = Timestamp(10 * HOUR_MS);
         let applied = median.minus_ms(8_000);
         let mut clock = LeaderClock::start(applied, Timestamp(8 * HOUR_MS), median, secs(5));

@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_the_state_discards_the_decoded_cache() {
+    fn installing_a_snapshot_clears_the_cache_of_decoded_records() {
         let (mut ahead, mut behind) = (Replica::new(), Replica::new());
         assert_eq!((ahead.send(), ahead.send(), ahead.send()), (1, 2, 3));
         assert_eq!(behind.send(), 1);

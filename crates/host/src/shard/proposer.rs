@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_batches_whole_proposals_up_to_its_command_limit() {
+    fn log_entry_is_filled_up_to_its_command_limit_without_splitting_a_proposal() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
         assert!(!gathered.is_enough_for_second_entry() && !gathered.is_full());
@@ -439,7 +439,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_small_entry_of_leases_and_acks_may_wait_for_a_send() {
+    fn only_a_small_log_entry_of_leases_and_acks_may_be_delayed_for_an_expected_send() {
         let acks = |commands| {
             let mut acks = proposal(commands);
             let room = RoomUid { slot: Slot(1), number: RoomNumber(1) };

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_clocks_the_one_behind_the_applied_time_is_reported_as_skewed() {
+    fn with_two_voters_the_clock_far_behind_the_last_applied_timestamp_is_reported_as_skewed() {
         let skewed =
             |wall, other| clock_skew_beyond_tolerance_ms(Timestamp(8_000_000), &Fixed(wall), &Heard(vec![other]));
         assert_eq!(skewed(8_010_000, 810_000), None);

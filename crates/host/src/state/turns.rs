@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn each_change_of_the_entry_admits_the_longest_waiting_reader() {
+    async fn each_write_to_a_key_lets_the_longest_waiting_read_for_update_proceed() {
         let (turns, counter) = (Turns::default(), key("counter"));
         turns.wait_for_turn(ROOM, &counter).await;
         let mut second = Box::pin(turns.wait_for_turn(ROOM, &counter));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn keys_of_ended_turns_are_forgotten() {
+    async fn key_is_no_longer_tracked_once_no_client_waits_to_update_it() {
         let turns = Turns::default();
         for number in 0..1_000 {
             turns.wait_for_turn(ROOM, &key(&number.to_string())).await;

@@ -93,7 +93,7 @@ async fn viewers_see_each_others_awareness_until_the_sender_leaves() {
 }
 
 #[tokio::test]
-async fn oversized_awareness_or_a_missing_document_is_refused() {
+async fn awareness_that_is_too_large_or_is_for_a_missing_document_is_refused() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, caller) = cluster.with_room("lab", "ada").await;
     let (_session, _) = caller.viewing(&cluster, "ada").await;
@@ -105,7 +105,7 @@ async fn oversized_awareness_or_a_missing_document_is_refused() {
 }
 
 #[tokio::test]
-async fn slow_viewer_gets_a_dropped_count_and_the_latest_awareness() {
+async fn slow_viewer_is_told_how_many_awareness_updates_it_missed_and_gets_the_latest() {
     // Number of awareness updates to send: more than the host's buffer of recent events and all transport buffers can
     // hold.
     const SENT: u64 = 4_000;

@@ -24,7 +24,7 @@ fn get_lab_room_request() -> v1::GetRoomRequest {
 }
 
 #[tokio::test]
-async fn calls_without_genuine_claims_are_refused() {
+async fn calls_without_correctly_signed_claims_are_refused() {
     let (cluster, ada) = with_room().await;
     let missing = ada.rooms().get_room(Request::new(get_lab_room_request())).await.unwrap_err();
     assert_eq!(reason(&missing), ErrorReason::TokenMissing);
@@ -55,7 +55,7 @@ async fn signed_claims_are_refused_after_the_participants_token_expires() {
 }
 
 #[tokio::test]
-async fn request_outside_the_claims_is_refused_without_effect() {
+async fn request_that_the_token_does_not_permit_is_refused_without_effect() {
     let (cluster, ada) = with_room().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let elsewhere = AccessibleRooms::One("office".parse().unwrap());

@@ -220,7 +220,7 @@ async fn a_document_is_described_as_json() {
 }
 
 #[tokio::test]
-async fn documents_are_listed_by_path_renamed_and_deleted() {
+async fn documents_can_be_listed_renamed_and_deleted() {
     let (_cluster, ada) = lab().await;
     let name = |path: &str| format!("rooms/lab/documents/{path}");
     for path in ["c", "a/b", "a"] {

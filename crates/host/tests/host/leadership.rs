@@ -19,7 +19,7 @@ async fn resume_on_current_leader(cluster: &Cluster, session: &Stream, sent: u64
 }
 
 #[tokio::test]
-async fn stored_results_for_retries_survive_a_leader_change() {
+async fn retry_after_a_leader_change_gets_the_original_result() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -82,7 +82,7 @@ async fn frames_resent_after_a_leader_crash_are_applied_exactly_once() {
 }
 
 #[tokio::test]
-async fn draining_hands_leadership_over_within_a_second_and_sends_streams_to_the_new_leader() {
+async fn draining_a_host_moves_leadership_within_a_second_and_redirects_its_streams() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

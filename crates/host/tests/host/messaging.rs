@@ -162,7 +162,7 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 }
 
 #[tokio::test]
-async fn ephemeral_stream_receives_for_its_participant_and_keeps_it_attached() {
+async fn open_ephemeral_stream_gets_its_participants_messages_and_prevents_its_expiry() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let bob = ada.claiming(cluster.claims("bob"));
@@ -183,7 +183,7 @@ async fn ephemeral_stream_receives_for_its_participant_and_keeps_it_attached() {
 }
 
 #[tokio::test]
-async fn message_posted_and_followed_without_a_session_is_marked_durable() {
+async fn message_posted_by_a_unary_call_reaches_a_follow_stream_marked_as_durable() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let named = v1::PostMessageRequest { request_id: "1".into(), ..post_request("first") };

@@ -178,7 +178,7 @@ async fn presence_watcher_gets_a_snapshot_and_then_changes() {
 }
 
 #[tokio::test]
-async fn a_client_whose_stream_breaks_disappears_when_its_lease_ends_and_not_before() {
+async fn participant_with_a_broken_stream_is_removed_only_when_its_lease_expires() {
     // Two cases: the client goes silent, or its gateway resets the stream.
     assert_participant_is_removed_at_lease_expiry(|session| Box::new(session.cut())).await;
     assert_participant_is_removed_at_lease_expiry(|session| {
@@ -239,7 +239,7 @@ async fn participant_name_in_use_is_refused_unless_replace_is_set() {
 }
 
 #[tokio::test]
-async fn a_unary_client_keeps_its_participant_by_renewing_it() {
+async fn participant_without_a_session_stays_present_while_its_lease_is_renewed() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let first = ada.attach(attach_request("")).await.unwrap();

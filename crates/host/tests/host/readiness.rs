@@ -38,7 +38,7 @@ async fn becomes_ready(cluster: &Cluster, host: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn hosts_become_ready_only_after_all_have_formed_the_cluster() {
+async fn hosts_become_ready_only_after_every_founding_host_has_started() {
     let mut cluster = Cluster::configure_without_starting(THREE_HOSTS);
     cluster.start_host(0).await;
     cluster.start_host(1).await;

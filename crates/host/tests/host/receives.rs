@@ -54,7 +54,7 @@ async fn a_receive_sent_again_gets_the_same_deliveries() {
 }
 
 #[tokio::test]
-async fn retried_at_most_once_receive_fails_with_outcome_unknown() {
+async fn retry_of_an_at_most_once_receive_fails_with_an_unknown_outcome_error() {
     let (_cluster, ada) = with_queue().await;
     ada.send(items(JOBS, &["one", "two"])).await.unwrap();
     let first = ada.begin("lab").await.unwrap();
@@ -129,7 +129,7 @@ async fn one_batch_send_serves_all_waiting_receivers() {
 }
 
 #[tokio::test]
-async fn disconnected_waiter_leases_no_item() {
+async fn receiver_that_disconnects_while_waiting_leases_no_item() {
     let (_cluster, ada) = with_queue().await;
     // The first receiver disconnects while it waits. Its lease is long: if the host wrongly gave it the item, the
     // second receiver would not get the item before the test times out.
@@ -141,7 +141,7 @@ async fn disconnected_waiter_leases_no_item() {
 }
 
 #[tokio::test]
-async fn waiter_that_half_closed_and_then_disconnected_leases_no_item() {
+async fn waiting_receiver_that_half_closes_and_then_disconnects_leases_no_item() {
     let (_cluster, ada) = with_queue().await;
     let half_closed = waiting(&ada, LONG_LEASE).await.close();
     let mut second = waiting(&ada, LONG_LEASE).await;
@@ -192,7 +192,7 @@ async fn item_is_redelivered_after_lease_expiry_and_the_late_ack_is_stale() {
 }
 
 #[tokio::test]
-async fn an_ack_after_the_lease_is_stale_even_before_it_is_delivered_again() {
+async fn ack_after_lease_expiry_returns_stale_even_before_the_item_is_redelivered() {
     let (cluster, ada) = with_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();

@@ -8,7 +8,7 @@ use crate::calls::{Caller, reason, refusal};
 use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, PATIENCE, THREE_HOSTS};
 
 #[tokio::test]
-async fn call_for_a_shard_on_another_host_fails_with_stale_epoch() {
+async fn call_to_a_host_without_the_shard_fails_with_a_stale_shard_map_error() {
     let apart = ClusterConfig { hosts: 2, ..ONE_HOST };
     let cluster = Cluster::start(apart).await;
     let (leader, _) = cluster.leader("lab").await;

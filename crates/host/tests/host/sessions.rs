@@ -33,7 +33,7 @@ async fn resent_frame_gets_its_stored_result_and_is_not_applied_again() {
 }
 
 #[tokio::test]
-async fn a_frame_that_never_reached_the_log_is_not_applied_after_a_later_one() {
+async fn frame_refused_as_invalid_is_not_applied_when_resent_after_a_later_frame() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -50,7 +50,7 @@ async fn a_frame_that_never_reached_the_log_is_not_applied_after_a_later_one() {
 }
 
 #[tokio::test]
-async fn stored_results_are_dropped_only_once_acknowledged() {
+async fn results_kept_for_retries_are_dropped_only_after_the_client_acknowledges_them() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -97,7 +97,7 @@ async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frame
 }
 
 #[tokio::test]
-async fn resume_fences_the_older_stream_even_before_any_durable_frame() {
+async fn resuming_a_session_invalidates_its_older_stream_even_before_the_first_write() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -110,7 +110,7 @@ async fn resume_fences_the_older_stream_even_before_any_durable_frame() {
 }
 
 #[tokio::test]
-async fn resume_token_can_be_reused_if_the_welcome_was_lost() {
+async fn resume_token_can_be_reused_if_the_reply_to_the_resume_was_lost() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, ONE_HOST};
 const JOBS: &str = "rooms/lab/queues/jobs";
 
 #[tokio::test]
-async fn frame_beyond_the_window_is_refused_until_earlier_frames_are_acknowledged() {
+async fn session_frame_is_refused_while_too_many_earlier_replies_are_unacknowledged() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -31,7 +31,7 @@ async fn frame_beyond_the_window_is_refused_until_earlier_frames_are_acknowledge
 }
 
 #[tokio::test]
-async fn frame_refused_for_a_full_window_is_not_applied_when_resent_after_a_later_frame() {
+async fn refused_frame_is_not_applied_when_resent_after_a_later_frame_succeeded() {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_nodes_have_equal_bounds() {
+    fn nodes_of_equal_weight_have_equal_load_limits() {
         assert_eq!(bounds(&[1; 4], 3 * 128, 128), [111; 4]);
         assert_eq!(bounds(&[2; 3], 3 * 128, 128), [128; 3]);
     }
@@ -47,14 +47,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_weight_holds_nothing() {
+    fn node_with_zero_weight_has_a_load_limit_of_zero() {
         assert_eq!(bounds(&[0, 1], 10, 10), [0, 10]);
         assert_eq!(bounds(&[0], 10, 10), [0]);
     }
 
     proptest! {
         #[test]
-        fn load_bounds_add_up_to_at_least_the_wanted_total(
+        fn node_load_limits_add_up_to_at_least_the_number_of_replicas(
             weights in prop::collection::vec(1..20_usize, 1..12),
             most in 1..300_usize,
             replication in 1..6_usize,

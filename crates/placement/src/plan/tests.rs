@@ -109,7 +109,7 @@ proptest! {
     }
 
     #[test]
-    fn leaders_of_equal_nodes_are_balanced(count in 1..12_u8, shards in 0..9_u32) {
+    fn nodes_of_equal_weight_lead_about_the_same_number_of_shards(count in 1..12_u8, shards in 0..9_u32) {
         let input = input((0..count).map(|number| up(number, "")).collect(), 1 << shards);
         let plan = planned(&input);
         let bound = (115_usize << shards).div_ceil(100 * usize::from(count));
@@ -138,7 +138,7 @@ proptest! {
 }
 
 #[test]
-fn three_zones_hold_one_replica_each() {
+fn with_three_zones_each_shard_has_one_replica_per_zone() {
     for per_zone in 1..5_u8 {
         let zones = ["a", "b", "c"];
         let nodes = (0..3 * per_zone).map(|number| up(number, zones[usize::from(number) % 3])).collect();
@@ -150,7 +150,7 @@ fn three_zones_hold_one_replica_each() {
 }
 
 #[test]
-fn load_bound_takes_priority_over_zone_spread() {
+fn node_load_limit_is_kept_even_if_replicas_must_share_a_zone() {
     // Node 0 is alone in its zone. To spread every shard over both zones, node 0 would need a replica of every shard.
     // That many replicas would exceed the load limit of node 0.
     let nodes = (0..10_u8).map(|number| up(number, if number == 0 { "small" } else { "large" })).collect();

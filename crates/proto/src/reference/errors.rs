@@ -164,7 +164,7 @@ fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
 }
 
 #[test]
-fn no_reason_has_a_remedy_in_both_its_comment_and_this_file() {
+fn each_error_reason_has_its_advice_in_only_one_place() {
     for (reason, comment) in crate::descriptor::documented_reasons() {
         let advised = ReasonComment::read(&comment).is_some_and(|parts| !parts.advice.is_empty());
         assert!(!advised || remedy(reason).is_empty(), "{reason:?} has two remedies");

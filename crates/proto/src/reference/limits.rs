@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn listed_limit_fields_exist_and_cover_all_welcome_limits() {
+    fn api_fields_on_the_limits_page_exist_and_include_every_field_of_the_limits_message() {
         let package = Package::public();
         let groups = groups();
         let reported_in: BTreeSet<&str> =

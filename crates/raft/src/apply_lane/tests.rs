@@ -68,7 +68,7 @@ fn replica_on(engine: Arc<dyn Engine>) -> Replica {
     let (queue, writer, syncer) = log_writer(engine.clone());
     let budget = Arc::new(CacheBudget::new(0));
     let log = GroupLog::open(GROUP, engine.clone(), queue.clone(), &budget).expect("an empty engine");
-    log.count_all_as_written();
+    log.treat_all_entries_as_written();
     let lane = StateWriteLock::new(GROUP, engine.clone(), queue);
     let machine = Box::new(Tally(engine.clone()));
     let opened = Applier::open(GROUP, &RaftOptions::for_tests(), engine.clone(), log, lane.clone(), machine);
@@ -123,7 +123,7 @@ async fn apply_and_local_writes_never_interleave() {
 }
 
 #[tokio::test]
-async fn local_write_waits_for_snapshot_install_and_sees_its_state() {
+async fn unreplicated_write_waits_for_a_snapshot_installation_and_reads_the_new_state() {
     let Replica { engine, lane, mut applier, mut writer, mut syncer } = replica();
     lane.write_local(|view, writes| count(view, writes, 100)).await.expect("it is open");
     let (meta, state) = snapshot_with_counter_at_three().await;
@@ -140,7 +140,7 @@ async fn local_write_waits_for_snapshot_install_and_sees_its_state() {
 }
 
 #[tokio::test]
-async fn a_snapshot_carries_local_writes() {
+async fn snapshot_includes_the_unreplicated_writes_of_its_sender() {
     let (meta, state) = snapshot_with_counter_at_three().await;
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     state.staged(&engine, GROUP, &meta).and_then(|staging| staging.install()).expect("memory");
@@ -148,7 +148,7 @@ async fn a_snapshot_carries_local_writes() {
 }
 
 #[tokio::test]
-async fn aborted_snapshot_install_makes_local_writes_fail() {
+async fn unreplicated_write_fails_after_an_aborted_snapshot_installation() {
     let Replica { lane, mut applier, writer: _writer, syncer: _syncer, .. } = replica();
     let (meta, state) = snapshot_with_counter_at_three().await;
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
@@ -182,7 +182,7 @@ async fn local_write_whose_closure_fails_writes_nothing() {
 }
 
 #[tokio::test]
-async fn local_write_outside_the_local_key_range_is_refused() {
+async fn unreplicated_write_outside_its_reserved_key_range_is_refused() {
     let range = |from: &[u8], to: &[u8]| KeyRange { from: from.to_vec(), to: to.to_vec() };
     let foreign: [fn(&mut WriteBatch); 4] = [
         |writes| writes.put(Family::State, [0, 5, 5, 1], b""),
@@ -206,7 +206,7 @@ async fn local_write_outside_the_local_key_range_is_refused() {
 }
 
 #[tokio::test]
-async fn failed_local_write_is_fatal_for_the_log_writer() {
+async fn engine_error_in_an_unreplicated_write_stops_the_log_writer() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
     let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = replica_on(Arc::new(engine));

@@ -61,7 +61,7 @@ mod tests {
     const QUIET: Duration = Duration::from_millis(900);
 
     #[tokio::test(start_paused = true)]
-    async fn follower_disables_ticks_only_after_recent_leader_contact() {
+    async fn follower_pauses_its_election_timer_only_while_it_recently_heard_from_the_leader() {
         let (heard, begun) = (LastLeaderContact::default(), Instant::now());
         let clock = |at| TickState::of(ServerState::Follower, &heard, QUIET, at);
         assert_eq!(clock(begun), TickState::Enabled, "nobody was heard yet");
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn candidate_needs_raft_ticks_and_leader_does_not() {
+    async fn election_timer_runs_on_a_candidate_and_is_paused_on_a_leader() {
         let heard = LastLeaderContact::default();
         heard.leader();
         let clock = |state| TickState::of(state, &heard, QUIET, Instant::now());

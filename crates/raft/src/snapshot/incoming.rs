@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn snapshot_with_all_parts_is_staged_and_installs() {
+    async fn complete_snapshot_becomes_visible_only_when_it_is_installed() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), PartOutcome::Continue));
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn corrupt_missing_or_unrelated_part_restarts_the_transfer() {
+    async fn snapshot_transfer_must_restart_after_a_corrupt_missing_or_unrelated_part() {
         let damage: [fn(&mut ReceivedPart); 4] = [
             |part| part.checksum ^= 1,
             |part| part.sequence = 5,
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn state_of_another_group_is_refused() {
+    async fn snapshot_with_keys_of_another_group_is_refused() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         let other = Transfer { group: GroupId(4), ..transfer(1) };
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn second_snapshot_transfer_is_busy_until_the_first_is_idle() {
+    async fn snapshot_for_a_second_group_is_refused_until_the_first_transfer_has_been_idle() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, _] = parts();
         incoming.take(&engine, transfer(1), first, IDLE);

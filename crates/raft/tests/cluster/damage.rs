@@ -121,7 +121,7 @@ async fn replica_with_damage_at_either_end_of_its_log_fails_to_open() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
+async fn replica_stops_soon_after_startup_if_an_entry_in_the_middle_of_its_log_is_damaged() {
     let (mut cluster, follower, sound) = cluster_with_killed_follower().await;
     let indexes = stored(&sound);
     let middle = indexes[indexes.len() / 2];
@@ -148,7 +148,7 @@ async fn damage_in_the_middle_of_a_log_is_found_soon_and_stops_the_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_anywhere_stops_every_replica_of_the_store() {
+async fn damage_in_a_store_stops_all_replicas_in_that_store() {
     let groups = vec![GROUP, GroupId(4), GroupId(5)];
     let cluster = Cluster::start_groups(1, groups.clone(), RaftOptions::for_tests()).await;
     cluster.leader().await;
@@ -179,7 +179,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn unappliable_entry_stops_its_replicas_but_is_not_store_damage() {
+async fn entry_that_fails_to_apply_stops_replicas_without_marking_their_stores_damaged() {
     let other = GroupId(4);
     let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;

@@ -35,7 +35,7 @@ fn assert_has_acknowledged_entries(cluster: &Cluster, replica: u64, acknowledged
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn acknowledged_entries_survive_the_leader_s_power_cut() {
+async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let mut acknowledged = Vec::new();
     for round in ["first", "second", "third"] {
@@ -128,7 +128,7 @@ async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_sync_is_fatal_and_acknowledges_nothing() {
+async fn failed_disk_sync_stops_the_log_syncer_and_no_proposal_is_acknowledged() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
     let (group, syncing) = alone(Arc::new(engine)).await;

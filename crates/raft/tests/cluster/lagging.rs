@@ -117,7 +117,7 @@ async fn a_follower_catches_up_by_snapshot_while_writes_go_on() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn followers_of_several_groups_catch_up_together() {
+async fn restarted_host_catches_up_in_several_groups_by_snapshot() {
     let groups: Vec<GroupId> = (0..6).map(|number| GroupId(GROUP.0 + number)).collect();
     let mut cluster = Cluster::start_groups(3, groups.clone(), fast_purging_options()).await;
     let leader_of = |cluster: &Cluster, group: GroupId| {
@@ -221,7 +221,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
 /// A follower whose store is overloaded waits before appending entries, because it cannot reject an entry once the
 /// entry is appended. The follower still answers heartbeats at once.
 #[tokio::test(flavor = "multi_thread")]
-async fn follower_under_write_pressure_delays_entries_without_an_election() {
+async fn follower_with_an_overloaded_store_delays_appends_and_starts_no_election() {
     // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.
     let (compact_after_entries, compact_after_bytes) = (1 << 40, 1 << 40);
     let options = RaftOptions { compact_after_entries, compact_after_bytes, ..RaftOptions::for_tests() };

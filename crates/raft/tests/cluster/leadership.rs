@@ -98,7 +98,7 @@ async fn reconnecting_follower_does_not_depose_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn read_after_the_barrier_sees_all_acknowledged_writes() {
+async fn read_barrier_makes_all_acknowledged_writes_visible() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     for round in 0..20 {
         let index = cluster.propose(&format!("{round}")).await;
@@ -126,7 +126,7 @@ async fn a_replica_that_is_shut_down_can_be_opened_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_is_kept_while_syncs_take_longer_than_the_election_timeout() {
+async fn leader_stays_leader_while_disk_syncs_take_longer_than_the_election_timeout() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {

@@ -41,7 +41,7 @@ async fn proposal_to_a_follower_fails_with_a_leader_hint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proposal_bound_to_an_earlier_leader_term_is_refused() {
+async fn proposal_that_requires_an_earlier_leader_term_is_refused() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (first, earlier) = cluster.leader().await;
     cluster.group(first).transfer_leader().await.expect("followers have the whole log");
@@ -75,7 +75,7 @@ async fn proposals_beyond_the_queue_limit_are_refused_as_overloaded() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn proposals_are_applied_in_the_order_they_were_begun() {
+async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, term) = cluster.leader().await;
     let group = cluster.group(leader);
@@ -96,7 +96,7 @@ async fn proposals_are_applied_in_the_order_they_were_begun() {
 /// the same term. If the caller learned of a rejection too late, its next proposal could be applied without the
 /// rejected one. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
-async fn begin_succeeds_only_for_proposals_that_are_in_the_log() {
+async fn beginning_a_proposal_succeeds_only_if_the_leader_appended_it() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, term) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

@@ -63,7 +63,7 @@ async fn log_is_purged_at_the_byte_limit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn only_fully_replicated_entries_are_purged() {
+async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
     let options = RaftOptions {
         compact_after_entries: 20,
         keep_log_entries: 1_000_000,

@@ -134,7 +134,7 @@ fn log_entry_encodes_its_feature_level() {
 /// When two commands in one log entry have equal fields, such as the session id, the entry encodes those fields only
 /// once.
 #[test]
-fn encoding_of_repeated_commands_is_stable() {
+fn encoding_of_commands_that_omit_repeated_fields_is_stable() {
     let push = |clock| Command {
         origin: Origin::Host,
         operation: Operation::PushUpdate(PushUpdate {
@@ -171,7 +171,7 @@ fn encoding_of_repeated_commands_is_stable() {
 }
 
 #[test]
-fn encoding_of_merged_sends_is_stable() {
+fn encoding_of_several_queue_sends_in_one_command_is_stable() {
     let mut run = session_send_command(vec![Bytes::from_static(b"\x0a\x02hi")]);
     let mut next = session_send_command(vec![Bytes::from_static(b"\x0a\x02ho")]);
     if let Origin::Session(frame) = &mut next.origin {
@@ -190,7 +190,7 @@ fn encoding_of_merged_sends_is_stable() {
 }
 
 #[test]
-fn reference_to_a_missing_previous_command_is_rejected() {
+fn command_that_reuses_fields_of_a_nonexistent_earlier_command_fails_to_decode() {
     for command in ["2a0208018a0100", "0a00ea0100", "0a00f20100"] {
         let refused = decode_batch(bytes_from_hex(&format!("08071a{:02x}{command}", command.len() / 2)));
         assert!(matches!(refused, Err(DecodeBatchError::Malformed(_))), "{command}");
@@ -250,7 +250,7 @@ fn encoding_of_document_and_room_operations_is_stable() {
 }
 
 #[test]
-fn encoding_of_version_operations_is_stable() {
+fn encoding_of_creating_and_deleting_a_document_version_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let path = || "a/b".parse().expect("a valid path");
     let operations = [
@@ -264,7 +264,7 @@ fn encoding_of_version_operations_is_stable() {
 }
 
 #[test]
-fn encoding_of_queue_deletion_and_release_is_stable() {
+fn encoding_of_deleting_a_queue_and_of_releasing_a_delivery_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let queue = || "jobs".parse().expect("a valid name");
     let operations = [
@@ -286,7 +286,7 @@ fn encoding_of_queue_deletion_and_release_is_stable() {
 }
 
 #[test]
-fn encoding_of_stream_events_is_stable() {
+fn encoding_of_consumer_start_resume_and_disconnect_events_is_stable() {
     let room = RoomUid { slot: Slot(7), number: RoomNumber(300) };
     let note = |event| {
         Operation::RecordStreamEvent(RecordStreamEvent {
@@ -358,7 +358,7 @@ fn write_of_a_state_entry_with_an_unknown_field_is_rejected() {
 }
 
 #[test]
-fn incomplete_clock_lists_are_rejected() {
+fn update_with_an_incomplete_list_of_yjs_clocks_fails_to_decode() {
     // Builds and decodes a log entry that holds an update of document "a". The update has `list`, a packed list of Yjs
     // clocks, in its protobuf field number `field`.
     let push_with = |field: u8, list: &[u8]| {
@@ -378,7 +378,7 @@ fn incomplete_clock_lists_are_rejected() {
 }
 
 #[test]
-fn payloads_are_slices_of_the_entry() {
+fn decoding_a_log_entry_does_not_copy_its_payloads() {
     let entry = encode_batch(Timestamp(1), &[session_send_command(vec![Bytes::from(vec![5; 1_000])])]);
     let (_, commands) = decode_batch(entry.clone()).expect("a batch");
     let Operation::SendItems(SendItems { items, .. }) = &commands[0].operation else { panic!("a send") };

@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn version_record_encoding_is_stable() {
         let version = VersionRecord {
             create_time: Timestamp(300),
             change_time: Timestamp(2),

@@ -45,7 +45,7 @@ proptest! {
     }
 
     #[test]
-    fn due_keys_round_trip_and_sort_by_deadline(a in (any::<u64>(), due()), b in (any::<u64>(), due())) {
+    fn timer_keys_round_trip_and_sort_by_deadline(a in (any::<u64>(), due()), b in (any::<u64>(), due())) {
         let key = |(deadline, due): &(u64, Due)| KEYS.due(Timestamp(*deadline), due);
         prop_assert_eq!(KEYS.parse_timer_key(&key(&a)).unwrap(), (Timestamp(a.0), a.1.clone()));
         if a.0 != b.0 {
@@ -260,7 +260,7 @@ proptest! {
     }
 
     #[test]
-    fn version_archive_is_found_from_any_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
+    fn version_archive_key_is_in_the_scan_range_of_every_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
         let (document, a, b) = (DocumentNumber(number), Revision(a), Revision(b));
         let chunk = KEYS.archive_chunk(room, document, a, index);
         prop_assert_eq!(Keys::parse_archive_revision(&chunk).unwrap(), a);

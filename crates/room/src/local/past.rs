@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn version_archive_encoding_is_stable() {
         let past = VersionArchive {
             base: Some("ab".into()),
             updates: vec![(Revision(300), "c".into()), (Revision(301), "".into())],

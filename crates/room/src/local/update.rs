@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn update_record_encoding_is_stable() {
         let record = UpdateRecord {
             time: Timestamp(1),
             author: "ann".parse().unwrap(),

@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn meter_reports_the_last_complete_window() {
+    fn rate_meter_returns_counts_of_the_last_complete_time_window() {
         let mut meter = Meter::default();
         meter.at(Timestamp(METER_MS)).sent = 7;
         assert_eq!(meter.last_complete_window(Timestamp(METER_MS + 1)).sent, 0);

@@ -279,7 +279,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn record_encoding_is_stable() {
+    fn item_record_encoding_is_stable() {
         let mut item = Item {
             sender: "ann".parse().unwrap(),
             send_time: Timestamp(1),

@@ -152,7 +152,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn pruned_lease_list_detects_the_same_close_deadlines_as_a_full_list(
+        fn pruning_the_lease_list_does_not_change_which_leases_count_as_one_crash(
             leases in prop::collection::vec((0..40u64, prop::sample::select(vec![0u64, 5, 30, 60, 200, 900])), 1..40),
             is_ascending in any::<bool>(),
         ) {

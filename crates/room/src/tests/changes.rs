@@ -63,7 +63,7 @@ fn change_event_names_its_participant_and_session() {
 }
 
 #[test]
-fn change_proposed_by_the_host_is_attributed_to_its_author() {
+fn change_without_a_session_is_attributed_to_the_participant_in_the_command() {
     let mut shard = Shard::with_room();
     let told = changes(shard.entry(vec![push("d", &[(1, 0, 1)]).into(), post("x").into()]).effects);
     assert_eq!(told.len(), 3);
@@ -72,7 +72,7 @@ fn change_proposed_by_the_host_is_attributed_to_its_author() {
 }
 
 #[test]
-fn queue_emits_one_change_event_per_entry_at_its_last_revision() {
+fn queue_changed_several_times_in_one_log_entry_emits_one_change_event() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     let applied = shard.entry(vec![
@@ -91,7 +91,7 @@ fn queue_emits_one_change_event_per_entry_at_its_last_revision() {
 }
 
 #[test]
-fn change_events_come_before_other_effects() {
+fn change_events_for_watchers_come_first_among_the_effects_of_a_log_entry() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![send(&["a"]).into(), post("b").into(), delete_room().into()]);
     let kinds: Vec<_> = applied.effects.iter().map(|effect| matches!(effect, Effect::Changed(_))).collect();
@@ -136,7 +136,7 @@ fn expired_leases_emit_a_change_event_at_the_new_revision() {
 }
 
 #[test]
-fn queues_that_changed_are_found_by_revision() {
+fn queues_changed_after_a_given_revision_are_listed() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(on("another", send(&["b", "c"])));

@@ -199,7 +199,7 @@ fn a_deleted_document_is_gone_at_once_and_its_path_is_free() {
 }
 
 #[test]
-fn clocks_of_a_deleted_document_are_removed_incrementally() {
+fn yjs_clocks_of_a_deleted_document_are_removed_over_several_commands() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (0..1_000).map(|client| (client, 0, 1)).collect();
     shard.run(push("d", &many));
@@ -265,7 +265,7 @@ fn creating_a_document_over_the_room_limit_is_refused() {
 }
 
 #[test]
-fn document_path_changes_are_stored_with_their_participant() {
+fn document_creations_renames_and_deletions_are_stored_with_their_author() {
     let mut shard = Shard::with_room();
     shard.run(create_document("a"));
     shard.run(frame(1, 0, push("b", &[(1, 0, 1)])));
@@ -293,7 +293,7 @@ fn document_path_changes_are_stored_with_their_participant() {
 }
 
 #[test]
-fn documents_that_changed_are_found_by_revision() {
+fn documents_changed_after_a_revision_are_listed_in_order_of_change() {
     let mut shard = Shard::with_room();
     for document in ["a", "b", "c"] {
         shard.run(push(document, &[(1, 0, 1)]));

@@ -88,7 +88,7 @@ fn watcher_resuming_from_an_old_revision_learns_that_the_document_was_replaced()
 }
 
 #[test]
-fn small_yjs_client_ids_are_ignored_when_detecting_copies() {
+fn yjs_client_ids_below_1000_do_not_identify_a_copy_of_a_deleted_document() {
     let mut shard = Shard::with_room();
     let template = || push("d", &[(999, 0, 3)]);
     shard.entry(vec![template().into(), push("d", &[(1_000, 0, 1)]).into(), delete_document("d").into()]);
@@ -137,7 +137,7 @@ fn feature_level_1_stores_no_record_of_a_deleted_document() {
 }
 
 #[test]
-fn level_1_purge_removes_as_many_documents_per_step_as_version_0_1_0() {
+fn room_purge_at_feature_level_1_does_not_limit_the_documents_per_step() {
     let mut shard = Shard::with_room();
     shard.level = FeatureLevel::FIRST;
     for document in 0..100 {
@@ -153,7 +153,7 @@ fn former_documents(shard: &Shard) -> usize {
 }
 
 #[test]
-fn purge_step_ends_after_a_document_with_many_clients() {
+fn room_purge_handles_one_document_per_step_if_each_has_many_yjs_clients() {
     let mut shard = Shard::with_room();
     let many: Vec<_> = (1_000..6_000).map(|client| (client, 0, 1)).collect();
     for document in ["a", "b", "c"] {
@@ -169,7 +169,7 @@ fn purge_step_ends_after_a_document_with_many_clients() {
 }
 
 #[test]
-fn records_of_deleted_documents_are_limited_per_path() {
+fn room_remembers_a_limited_number_of_deleted_documents_per_path() {
     let mut shard = Shard::with_room();
     for client in 1_000..1_100 {
         shard.run(push("d", &[(client, 0, 1)]));
@@ -202,7 +202,7 @@ fn shard_with_deleted_documents(count: u64) -> Shard {
 }
 
 #[test]
-fn records_of_deleted_documents_are_limited_per_room() {
+fn room_remembers_a_limited_number_of_deleted_documents_in_total() {
     let mut shard = shard_with_deleted_documents(10_500);
     assert_eq!(former_documents(&shard), 10_000);
     assert!(

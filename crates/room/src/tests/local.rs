@@ -48,7 +48,7 @@ fn store_compaction_if_state_is(shard: &mut Shard, expected: Option<&LocalHeader
 }
 
 #[test]
-fn compacted_updates_are_kept_until_the_next_compaction() {
+fn updates_merged_by_a_compaction_stay_stored_until_the_next_compaction() {
     let mut shard = shard_with_updates(6);
     assert_eq!((header(&shard), base(&shard)), (None, None));
     assert!(swap(&mut shard, b"first", 4));
@@ -100,7 +100,7 @@ fn compaction_result_based_on_stale_state_is_refused() {
 }
 
 #[test]
-fn compaction_up_to_a_rename_revision_records_the_correct_update_count() {
+fn document_compaction_does_not_count_a_rename_as_an_update() {
     let mut shard = shard_with_updates(2);
     shard.run(rename_document("d", "e"));
     assert!(swap(&mut shard, b"x", 4));
@@ -131,7 +131,7 @@ fn local_keys(shard: &Shard) -> usize {
 }
 
 #[test]
-fn a_sweep_removes_deleted_documents_and_leaves_the_others() {
+fn replica_cleanup_removes_the_data_of_deleted_documents_only() {
     for limit in [0, 1, 3, 100] {
         let mut shard = shard_with_updates(5);
         swap(&mut shard, &[0; 70_000], 6);
@@ -152,7 +152,7 @@ fn a_sweep_removes_deleted_documents_and_leaves_the_others() {
 }
 
 #[test]
-fn sweep_removes_local_documents_of_a_purged_room() {
+fn replica_cleanup_removes_the_documents_of_a_purged_room() {
     let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
@@ -163,7 +163,7 @@ fn sweep_removes_local_documents_of_a_purged_room() {
 }
 
 #[test]
-fn a_sweep_removes_documents_of_a_room_that_is_being_deleted() {
+fn replica_cleanup_removes_the_documents_of_a_room_that_is_being_deleted() {
     let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());

@@ -116,7 +116,7 @@ fn messages_over_the_age_limit_are_trimmed() {
 }
 
 #[test]
-fn exceeding_the_count_limit_schedules_a_trim_earlier_than_the_age_limit() {
+fn exceeding_the_message_count_limit_moves_the_trim_timer_earlier() {
     let mut shard = Shard::with_room();
     shard.run(retain(MessageRetention { max_age_ms: Some(60 * MINUTE), ..retention_of_max_messages(1) }));
     shard.run(post("a"));
@@ -146,7 +146,7 @@ fn lowering_retention_trims_the_log_incrementally() {
 }
 
 #[test]
-fn raising_retention_cancels_a_pending_trim() {
+fn raising_the_retention_limits_cancels_the_scheduled_deletion_of_old_messages() {
     let mut shard = Shard::with_room();
     shard.run(retain(retention_of_max_messages(1)));
     shard.entry(vec![post("a").into(), post("b").into()]);

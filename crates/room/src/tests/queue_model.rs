@@ -476,7 +476,7 @@ proptest! {
     }
 
     #[test]
-    fn groups_and_dead_letters_behave_like_their_model(steps in steps(Scenario::Many)) {
+    fn item_groups_and_dead_letters_behave_like_the_reference_model(steps in steps(Scenario::Many)) {
         let mut both = ShardAndModel::new();
         steps.into_iter().for_each(|(name, step)| both.run(name, step));
         both.drain();

@@ -41,7 +41,7 @@ fn command(step: &Step, now: u64) -> Command {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn each_sequence_takes_effect_at_most_once_and_in_order(steps in prop::collection::vec(step(), 1..60)) {
+    fn each_frame_of_a_session_takes_effect_at_most_once_and_in_order(steps in prop::collection::vec(step(), 1..60)) {
         let mut shard = Shard::with_room();
         let mut expected = Vec::new();
         let (mut first, mut attachment, mut used, mut last, mut acknowledged) = (BTreeMap::new(), 0, 0, 0, 0);

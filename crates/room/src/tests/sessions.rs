@@ -29,7 +29,7 @@ fn resent_frame_gets_its_stored_outcome() {
 }
 
 #[test]
-fn skipped_sequence_number_is_refused_as_not_applied() {
+fn late_frame_whose_sequence_number_was_skipped_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(frame(5, 0, send(&["a"])));
     assert_eq!(shard.run(frame(4, 0, send(&["b"]))), NOT_APPLIED);
@@ -53,7 +53,7 @@ fn stored_outcomes_are_deleted_once_the_client_acknowledges_them() {
 }
 
 #[test]
-fn frame_cannot_acknowledge_its_own_reply() {
+fn frame_that_acknowledges_its_own_sequence_number_keeps_its_stored_outcome() {
     let mut shard = Shard::with_room();
     let first = shard.run(frame(1, 0, send(&["a"])));
     let ahead = shard.run(frame(2, 99, send(&["b"])));
@@ -132,7 +132,7 @@ fn resuming_a_session_without_a_stored_record_blocks_frames_of_its_old_stream() 
 }
 
 #[test]
-fn expired_session_is_renewed_only_without_unacknowledged_frames() {
+fn resuming_an_expired_session_fails_if_the_client_has_unacknowledged_frames() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     let recorded = shard.tables.dump().len();
@@ -144,7 +144,7 @@ fn expired_session_is_renewed_only_without_unacknowledged_frames() {
 }
 
 #[test]
-fn frames_and_attaching_keep_a_session_alive() {
+fn sending_frames_or_resuming_keeps_a_session_from_expiring() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     for (step, command) in
@@ -164,7 +164,7 @@ fn frames_and_attaching_keep_a_session_alive() {
 }
 
 #[test]
-fn session_record_exists_for_ten_minutes_after_its_token_was_issued() {
+fn session_can_be_resumed_for_ten_minutes_after_its_resume_token_was_issued() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, send(&["a"])));
     shard.wait(9 * MINUTE);
@@ -177,7 +177,7 @@ fn session_record_exists_for_ten_minutes_after_its_token_was_issued() {
 }
 
 #[test]
-fn lease_frame_does_not_use_up_its_sequence_number() {
+fn sequence_number_of_a_frame_that_leases_items_can_be_reused_for_a_send() {
     let mut shard = Shard::with_room();
     shard.run(frame(1, 0, lease(1)));
     assert!(matches!(shard.run(frame(1, 0, send(&["a"]))), Outcome::Sent { first_item: 1, .. }));
@@ -196,7 +196,7 @@ fn different_sessions_can_use_the_same_sequence_number() {
 }
 
 #[test]
-fn room_deleted_by_its_own_session_leaves_no_keys() {
+fn room_deleted_through_a_session_in_that_room_leaves_no_keys() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![frame(1, 0, send(&["a"])), frame(2, 0, delete_room()), advance(512).into()]);
     assert_eq!(applied.outcomes[1], Outcome::RoomDeleted { revision: Revision(3) });

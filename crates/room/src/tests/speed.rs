@@ -17,7 +17,7 @@ fn writes_of(shard: &mut Shard, commands: Vec<Command>) -> Writes {
 }
 
 #[test]
-fn sends_leases_and_acks_keep_to_their_write_budget() {
+fn sends_leases_and_acks_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(send(&["first"]));
     let sends = (1..=256).map(|sequence| frame(sequence, 0, send(&["x"]))).collect();
@@ -31,7 +31,7 @@ fn sends_leases_and_acks_keep_to_their_write_budget() {
 }
 
 #[test]
-fn items_with_options_stay_within_their_write_budget() {
+fn items_with_a_priority_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(send(&["first"]));
     let sends = (1..=256).map(|sequence| frame(sequence, 0, send_with(&["x"], || priority(1)))).collect();
@@ -45,7 +45,7 @@ fn items_with_options_stay_within_their_write_budget() {
 }
 
 #[test]
-fn pushes_and_posts_keep_to_their_write_budget() {
+fn document_updates_and_messages_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(1, 0, 1)]));
     let pushes = (1..=256).map(|clock| frame(clock, 0, push("d", &[(1, clock, clock + 1)]))).collect();
@@ -70,7 +70,7 @@ fn shard_with_many_consumers(level: FeatureLevel) -> Shard {
 }
 
 #[test]
-fn stream_event_reads_only_the_leases_of_its_consumer() {
+fn reconnecting_a_consumer_does_not_read_the_leases_of_other_consumers() {
     let mut shard = shard_with_many_consumers(FeatureLevel::LATEST);
     for event in [StreamEvent::Disconnected, StreamEvent::Resumed, StreamEvent::Disconnected, StreamEvent::Started] {
         let read = shard.count_reads_of_command(stream_event("1000", event));
@@ -81,7 +81,7 @@ fn stream_event_reads_only_the_leases_of_its_consumer() {
 }
 
 #[test]
-fn first_stream_event_after_an_upgrade_indexes_the_leases_of_all_consumers() {
+fn first_disconnect_after_an_upgrade_builds_the_lease_index_for_all_consumers() {
     let mut shard = shard_with_many_consumers(FeatureLevel::FIRST);
     shard.level = FeatureLevel::LATEST;
     shard.run(stream_event("1", StreamEvent::Disconnected));
@@ -91,7 +91,7 @@ fn first_stream_event_after_an_upgrade_indexes_the_leases_of_all_consumers() {
 }
 
 #[test]
-fn start_of_a_stream_reads_few_deliveries_of_other_consumers() {
+fn listing_the_deliveries_of_one_consumer_reads_few_records_of_other_consumers() {
     let shard = shard_with_many_consumers(FeatureLevel::LATEST);
     let read = shard.count_reads_of(|tables| {
         let by = "ann".parse().unwrap();

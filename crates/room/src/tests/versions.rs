@@ -151,7 +151,7 @@ fn automatic_versions_are_thinned_out_by_age() {
 }
 
 #[test]
-fn version_limits_evict_automatic_versions_and_refuse_saved_ones() {
+fn at_the_version_limit_automatic_versions_are_evicted_and_manual_saves_are_refused() {
     let mut shard = Shard::with_room();
     for _ in 0..MAX_AUTOMATIC_VERSIONS + 5 {
         shard.wait(1);

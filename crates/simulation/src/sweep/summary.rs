@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn large_sweep_fails_if_a_fault_kind_never_occurred() {
+    fn sweep_of_40_seeds_fails_if_a_fault_kind_was_never_injected() {
         let outcomes: Vec<Outcome> = (0..40).map(|seed| outcome(seed, Finding::Nothing)).collect();
         let summary = Summary::of(&outcomes, Duration::ZERO, &options());
         assert_eq!(summary.missing.len(), Kind::ALL.len());
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_expiry_runs_are_summed_and_need_no_operation_coverage() {
+    fn summary_adds_up_lease_expiry_runs_and_does_not_require_all_operations() {
         let options = Options { expiries: Some(10), ..options() };
         let run = |leases, soonest_ms| Outcome {
             expired: Some(Expired { leases, counted: leases, soonest_ms, ..Expired::default() }),

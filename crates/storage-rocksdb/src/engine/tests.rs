@@ -28,7 +28,7 @@ fn apply(engine: &RocksEngine, entry: u64) {
 /// After a disk-full error, RocksDB flushes by itself once there is space again. The SST files can then hold writes
 /// that our WAL has not synced.
 #[test]
-fn store_with_sst_files_ahead_of_its_wal_recovers_a_prefix_of_writes() {
+fn recovery_keeps_a_prefix_of_writes_when_sst_files_hold_writes_missing_from_the_wal() {
     let folder = tempfile::tempdir().unwrap();
     let engine = RocksEngine::open(folder.path(), RocksOptions::default(), Damage::unattended()).unwrap();
     (1..=10).for_each(|entry| apply(&engine, entry));

@@ -73,7 +73,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
 }
 
 #[test]
-fn empty_or_unsynced_segment_is_not_rotated() {
+fn wal_starts_no_new_segment_while_the_current_one_is_empty_or_unsynced() {
     let folder = tempfile::tempdir().unwrap();
     let wal = begin(folder.path());
     assert!(!wal.try_start_next_segment());
@@ -98,7 +98,7 @@ fn closed_wal_replays_no_records() {
 }
 
 #[test]
-fn wal_continues_after_a_crash_without_its_unsynced_records() {
+fn crash_loses_unsynced_wal_records_and_the_wal_stays_writable() {
     let folder = tempfile::tempdir().unwrap();
     let mut written = 0;
     for crash in 0..9u64 {
@@ -204,7 +204,7 @@ fn wal_of_a_newer_format_is_refused_but_not_reported_as_damaged() {
 /// Counts the calls that sync the WAL file. The test cannot check durability directly, because it cannot drop the
 /// operating system's page cache.
 #[test]
-fn wal_sync_syncs_the_file_and_rotation_adds_no_sync() {
+fn wal_sync_fsyncs_once_and_starting_a_segment_does_not_fsync() {
     static SYNCS: AtomicUsize = AtomicUsize::new(0);
     let syncs = || SYNCS.load(Ordering::Relaxed);
     let folder = tempfile::tempdir().unwrap();

@@ -68,7 +68,7 @@ fn writes_kept_by_one_crash_survive_the_next_crash() {
 }
 
 #[test]
-fn a_view_from_before_a_crash_fails() {
+fn reading_a_snapshot_taken_before_a_crash_fails() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("a", "1")).unwrap();
     let view = engine.clone().snapshot();
@@ -81,7 +81,7 @@ fn a_view_from_before_a_crash_fails() {
 }
 
 #[test]
-fn old_versions_are_dropped_once_synced_and_no_view_reads_them() {
+fn overwritten_values_are_freed_after_a_sync_once_no_snapshot_reads_them() {
     let engine = Arc::new(MemoryEngine::new());
     for round in 0..10 {
         engine.write(put("a", &round.to_string())).unwrap();
@@ -102,7 +102,7 @@ fn old_versions_are_dropped_once_synced_and_no_view_reads_them() {
 }
 
 #[test]
-fn open_scan_pins_its_versions_until_dropped() {
+fn open_scan_keeps_deleted_values_readable_until_it_is_dropped() {
     let engine = MemoryEngine::new();
     let mut batch = WriteBatch::new();
     for number in 0..3 * SCAN_CHUNK as u32 {
@@ -122,7 +122,7 @@ fn open_scan_pins_its_versions_until_dropped() {
 }
 
 #[test]
-fn dropping_a_view_does_not_make_later_writes_durable() {
+fn dropping_a_snapshot_does_not_make_unsynced_writes_survive_a_crash() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("a", "1")).unwrap();
     engine.sync().unwrap();
@@ -141,7 +141,7 @@ fn staged(engine: &Arc<MemoryEngine>, key: &str) -> Box<dyn Staging> {
 }
 
 #[test]
-fn installed_range_and_earlier_writes_survive_a_crash() {
+fn range_replacement_and_earlier_unsynced_writes_survive_a_crash() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("s old", "1")).unwrap();
     engine.write(put("before", "1")).unwrap();
@@ -154,7 +154,7 @@ fn installed_range_and_earlier_writes_survive_a_crash() {
 }
 
 #[test]
-fn staged_keys_cannot_be_installed_after_a_crash() {
+fn range_replacement_started_before_a_crash_fails_to_install() {
     let engine = Arc::new(MemoryEngine::new());
     engine.write(put("s old", "1")).unwrap();
     engine.sync().unwrap();
@@ -219,7 +219,7 @@ proptest! {
     /// After `crash_keeping(n)`, the store holds the synced writes plus the first `n` unsynced batches. Creating and
     /// dropping snapshots in between must not change that result.
     #[test]
-    fn crash_restores_the_state_after_the_last_kept_batch(steps in prop::collection::vec(step(), 1..80)) {
+    fn crash_keeps_exactly_the_requested_number_of_unsynced_batches(steps in prop::collection::vec(step(), 1..80)) {
         let engine = Arc::new(MemoryEngine::new());
         // The contents that a crash may leave: those at the last sync, followed by those after each unsynced batch.
         let mut states = vec![State::new()];

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_copies_with_all_acknowledged_tokens_are_valid() {
+    fn identical_document_copies_with_all_acknowledged_edits_are_valid() {
         let builder =
             HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
         let builder = builder.copy("[w2-1][w1-1]").copy("[w2-1][w1-1]");
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_token_or_differing_copies_are_a_violation() {
+    fn lost_edit_or_differing_document_copies_are_a_violation() {
         let typed = || HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(2, 1), done(2));
         assert_eq!(check(&typed().copy("[w1-1]").copy("[w1-1]").end(), 0).len(), 1, "one is lost");
         assert_eq!(check(&typed().copy("[w1-1][w2-1]").copy("[w2-1][w1-1]").end(), 0).len(), 1, "they differ");

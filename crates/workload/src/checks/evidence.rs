@@ -244,14 +244,14 @@ mod tests {
     use crate::history::{EntryChange, Fault, ItemOptions, Watch, WatchSpan};
 
     #[test]
-    fn empty_run_is_not_enough_evidence() {
+    fn run_without_operations_is_reported_as_too_little_activity() {
         let verdict = verify_history(&HistoryBuilder::begin().end(), &Demand::new(1));
         let Verdict::NotEnoughEvidence(_, missing) = verdict else { panic!("{verdict:?}") };
         assert!(missing.iter().any(|what| what.contains("push: 0 acknowledged")), "{missing:?}");
     }
 
     #[test]
-    fn missing_dead_letters_duplicates_and_stream_deliveries_are_reported() {
+    fn run_without_dead_letters_duplicates_or_stream_deliveries_has_too_little_activity() {
         let missing = |history: &History| Demand::new(1).missing(history, &Tally::of(history));
         let sights = |history: &History, what: &str| missing(history).iter().any(|lacks| lacks.starts_with(what));
         let bare = HistoryBuilder::begin().end();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn required_large_items_are_reported_when_missing() {
+    fn run_with_fewer_large_items_than_required_is_reported() {
         let missing = |options| {
             let history = HistoryBuilder::begin().send_with_options(options, 1, 1, 1, 1).end();
             let missing = Demand::new(0).large_items(1).missing(&history, &Tally::of(&history));
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn required_fault_is_reported_when_missing() {
+    fn run_without_a_required_kind_of_fault_is_reported() {
         let mut history = HistoryBuilder::begin().end();
         let demand = Demand::new(0).and("power cut", 1);
         assert!(demand.missing(&history, &Tally::of(&history)).iter().any(|what| what.starts_with("power cut")));
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn violation_takes_precedence_over_missing_evidence() {
+    fn violation_is_reported_even_if_the_run_had_too_little_activity() {
         let lost = HistoryBuilder::begin().then(post(1, 1), done(1)).end();
         assert!(matches!(verify_history(&lost, &Demand::new(1_000)), Verdict::Violations(..)));
     }

@@ -38,7 +38,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriber_with_the_whole_log_up_to_its_cursor_is_valid() {
+    fn subscriber_that_received_every_message_up_to_its_last_revision_is_valid() {
         let builder = HistoryBuilder::begin().log(&log()).follower(&log(), 9).follower(&log()[..2], 8).follower(&[], 0);
         assert_eq!(check(&builder.end(), 0), Vec::<String>::new());
     }

@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn item_with_unknown_send_outcome_is_ordered_by_its_number() {
+    fn group_item_with_unknown_send_outcome_must_not_be_delivered_after_a_later_item() {
         let builder = || {
             HistoryBuilder::begin()
                 .then(single_item_send_call(GROUPED, value(1, 1)), unknown())

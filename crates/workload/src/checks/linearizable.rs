@@ -70,14 +70,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_without_an_acknowledged_push_is_a_violation() {
+    fn document_read_that_misses_an_acknowledged_update_is_a_violation() {
         let builder = || HistoryBuilder::begin().then(push(1, 1), done(1)).describe("[w1-1]", 1);
         assert!(check(&builder().end(), 0).is_empty());
         assert_eq!(check(&builder().describe("", 1).end(), 0).len(), 1);
     }
 
     #[test]
-    fn push_with_unknown_outcome_may_appear_late_but_must_then_stay() {
+    fn update_with_unknown_outcome_may_appear_late_but_must_not_disappear_again() {
         let builder = || HistoryBuilder::begin().then(push(1, 1), unknown()).describe("", 1).describe("[w1-1]", 2);
         assert!(check(&builder().end(), 0).is_empty());
         assert_eq!(check(&builder().describe("", 3).end(), 0).len(), 1);

@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn write_after_a_reply_must_have_a_higher_revision() {
+    fn write_started_after_another_was_acknowledged_must_get_a_higher_revision() {
         let good =
             HistoryBuilder::begin().then(post(1, 1), done(5)).then(Call::GetRoom, done(5)).then(post(2, 1), done(6));
         assert!(check_real_time_order(&good.end(), 0).is_empty());

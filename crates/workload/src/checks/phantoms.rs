@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn rejected_item_is_valid_only_if_it_was_resent() {
+    fn item_from_a_rejected_send_may_be_delivered_only_if_it_was_resent() {
         let named = ItemOptions { named: true, ..ItemOptions::default() };
         let refused = || HistoryBuilder::begin().then(single_item_send_call(named, value(3, 1)), refused("OVERLOADED"));
         let again = refused().send_with_options(named, 3, 1, 1, 1).receive(value(3, 1), delivery(1, 1), 1, 2);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupted_body_or_token_is_a_violation() {
+    fn corrupted_body_or_document_text_is_a_violation() {
         let mut history = HistoryBuilder::begin().then(post(1, 1), done(1)).log(&[(1, value(1, 1))]).end();
         history.endings[0].log[0].value = None;
         assert_eq!(check(&history, 0).len(), 1);

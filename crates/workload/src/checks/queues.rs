@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn stream_deliveries_are_checked_like_received_ones() {
+    fn lost_items_and_redelivery_after_ack_are_also_detected_on_streams() {
         let handed = |revision| sent().handed(7, value(1, 1), delivery(1, 1), 1, revision);
         assert_eq!(check(&handed(Some(2)).left(0).end(), 0).len(), 1, "gone without an acknowledgement");
         let acked = |builder: HistoryBuilder| builder.ack(delivery(1, 1), AckResult::Acked, 3).left(0);

@@ -120,7 +120,7 @@ mod tests {
     use crate::history::{DeadLetterReason, ItemOptions, Outcome};
 
     #[test]
-    fn document_read_must_contain_exactly_the_pushes_up_to_its_revision() {
+    fn document_read_must_contain_exactly_the_updates_up_to_its_revision() {
         let builder =
             || HistoryBuilder::begin().then(push(1, 1), done(1)).then(push(1, 2), unknown()).then(push(2, 1), done(3));
         assert!(check(&builder().describe("[w1-1][w2-1]", 3).end(), 0).is_empty());

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn token_values_are_stored_as_serial_ranges() {
+    fn consecutive_values_of_one_writer_are_stored_as_one_range() {
         let values = Values::parse_from_text("[w2-5][w1-1][w1-2][w1-4][w1-3][w2-7]");
         assert_eq!(values.runs, [(1, 1, 4), (2, 5, 5), (2, 7, 7)]);
         assert_eq!(values.iter().count(), 6);

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn some_sends_have_large_items_of_every_size_and_fit_a_frame() {
+    fn some_sends_have_large_items_of_every_size_and_stay_below_one_mib() {
         let batches = chosen(50);
         assert_eq!(batches, chosen(50));
         let large: Vec<&Batch> = batches.iter().filter(|batch| batch.large_bytes() > 0).collect();

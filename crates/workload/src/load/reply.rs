@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_reply_is_unknown_and_rejection_with_a_reason_is_refused() {
+    fn lost_reply_is_classified_as_unknown_and_definite_rejection_as_refused() {
         for status in [
             Status::unavailable("connection reset"),
             Status::deadline_exceeded("late"),

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn path_follows_dev_dependencies_only_for_the_first_edge() {
+    fn dependency_path_may_use_a_dev_dependency_only_as_its_first_edge() {
         let graph = Graph::of(&["a"], &[("a", "b", Kind::Development), ("b", "c", Kind::Development)]);
         assert_eq!(graph.path("a", "b", &[Kind::Development]), Some(vec!["a".to_owned(), "b".to_owned()]));
         assert_eq!(graph.path("a", "c", &[Kind::Development]), None);

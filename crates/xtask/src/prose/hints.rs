@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hints_count_opening_question_words_and_jargon_in_comments_and_identifiers() {
+    fn prose_statistics_count_comments_opening_with_question_words_and_uses_of_jargon() {
         let text = "/// What overlaps.\nfn give_back() {}\n/// Asks.\nstruct LapIndex;\n// How it is given back.";
         assert_eq!(
             hints(&[Source { path: "a.rs".to_owned(), text: text.to_owned() }]),

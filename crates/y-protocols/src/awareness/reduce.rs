@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_picture_is_left_out_and_the_rest_stays() {
+    fn shrinking_an_awareness_state_removes_the_picture_and_keeps_name_and_cursor() {
         let picture = "x".repeat(1_000);
         let state = format!(r#"{{"cursor":{{"anchor":3,"head":4}},"user":{{"name":"ada","portrait":"{picture}"}}}}"#);
         assert_eq!(reduce(&state, 100), r#"{"cursor":{"anchor":3,"head":4},"user":{"name":"ada"}}"#);
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn irreducible_state_becomes_an_empty_object() {
+    fn awareness_state_that_cannot_be_shrunk_to_fit_becomes_an_empty_object() {
         for state in ["x".repeat(100), format!("\"{}\"", "x".repeat(100)), format!("{{\"{}\":{{}}}}", "x".repeat(100))]
         {
             assert_eq!(reduce(&state, 50), PRESENT, "{state}");

@@ -261,7 +261,7 @@ fn update_does_not_recreate_a_renamed_document_at_its_old_path() {
 }
 
 #[test]
-fn only_the_newest_awareness_state_is_sent_after_the_one_in_flight() {
+fn awareness_states_that_wait_for_the_rooms_reply_are_replaced_by_the_newest() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced();
     let shown = |clock| awareness::encode([(7, clock, "{}")].into_iter());
@@ -325,7 +325,7 @@ fn large_document_is_sent_to_the_editor_in_small_messages() {
 }
 
 #[test]
-fn full_merge_buffer_pauses_input_until_it_is_pushed() {
+fn editor_input_pauses_until_the_full_buffer_of_updates_is_pushed() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced();
     let half = pasted(MAX_GATHERED_BYTES / 2);

@@ -63,7 +63,7 @@ fn every_queue_subcommand_parses() {
 }
 
 #[test]
-fn invalid_queue_arguments_are_rejected_with_the_broken_rule() {
+fn invalid_queue_arguments_are_rejected_with_a_message_that_states_the_rule() {
     let long = "x".repeat(129);
     for (line, rule) in [
         ("send my-room jobs", "required"),
@@ -156,7 +156,7 @@ fn omitted_queue_flags_stay_unset_or_take_their_defaults() {
 }
 
 #[test]
-fn send_at_converts_the_time_zone_to_utc() {
+fn send_converts_the_time_in_the_at_flag_to_utc() {
     let QueueCommand::Send(send) = queue("send my-room jobs x --at 2030-01-31T10:00:00+01:00") else {
         panic!("another verb")
     };

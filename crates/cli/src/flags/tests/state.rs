@@ -11,7 +11,7 @@ fn state(line: &str) -> StateCommand {
 }
 
 #[test]
-fn every_state_subcommand_has_examples_that_parse() {
+fn every_state_subcommand_has_valid_examples_in_its_help() {
     let cli = Cli::command();
     let group = cli.find_subcommand("room").and_then(|room| room.find_subcommand("state")).expect("room state");
     for command in group.get_subcommands() {
@@ -25,7 +25,7 @@ fn every_state_subcommand_has_examples_that_parse() {
 }
 
 #[test]
-fn state_flags_without_an_example_parse() {
+fn state_flags_that_no_help_example_covers_are_accepted() {
     for line in [
         "room state get my-room a --for-update --field create-revision",
         "room state put my-room a --json {} --if-present --previous --output json",
@@ -44,7 +44,7 @@ fn state_flags_without_an_example_parse() {
 }
 
 #[test]
-fn add_takes_negative_numbers_and_defaults_to_one() {
+fn state_add_accepts_negative_numbers_and_adds_one_by_default() {
     for (line, delta) in [
         ("add my-room a", 1),
         ("add my-room a -1", -1),
@@ -57,7 +57,7 @@ fn add_takes_negative_numbers_and_defaults_to_one() {
 }
 
 #[test]
-fn invalid_state_arguments_are_rejected_with_the_broken_rule() {
+fn invalid_state_arguments_are_rejected_with_a_message_that_states_the_rule() {
     let long = "x".repeat(513);
     for (line, rule) in [
         ("get my-room a\u{7}b", "without control characters"),

@@ -91,7 +91,7 @@ fn state_event(kind: Kind) -> v1::Event {
 }
 
 #[test]
-fn snapshot_of_entries_is_one_json_object_but_a_table_row_for_each_entry() {
+fn state_snapshot_prints_as_one_json_object_or_as_one_table_row_per_entry() {
     let entries = vec![state_entry("a", b"one\n\x1btwo"), state_entry("b", &[0xff])];
     let event = state_event(Kind::EntrySnapshot(v1::EntrySnapshot { entries, part: 1, more: true }));
     let expected = [
@@ -106,7 +106,7 @@ fn snapshot_of_entries_is_one_json_object_but_a_table_row_for_each_entry() {
 }
 
 #[test]
-fn list_of_entry_changes_names_each_change_and_shows_written_values() {
+fn history_output_shows_the_kind_of_each_change_and_the_written_values() {
     use v1::entry_change::Kind::{Deleted, Expired, Written};
     let changes = [(Written, Some(state_entry("a", b"one"))), (Deleted, None), (Expired, None)].map(|(kind, entry)| {
         state_event(Kind::EntryChange(v1::EntryChange { kind: kind.into(), key: "a".into(), entry }))

@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn open_creates_the_queue_only_if_it_is_not_found() {
+    async fn queue_open_command_creates_the_queue_only_if_it_is_missing() {
         let refused = |reason| Err(ClientError::from(to_session_frame_status(&ApiError::new(reason, "no").into())));
         assert_eq!(or_create_if_missing(Ok("there"), async || Ok("made")).await.expect("there"), "there");
         let made = or_create_if_missing(refused(ErrorReason::QueueNotFound), async || Ok("made")).await;

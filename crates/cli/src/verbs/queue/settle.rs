@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn results_are_printed_per_delivery_and_per_item() {
+    fn ack_nack_and_cancel_results_are_printed_one_per_row() {
         let deliveries = [(1, 1), (1, 2), (7, 1), (8, 1)].map(|(item, attempt)| DeliveryId { item, attempt });
         let rows = settled(&deliveries, &[1, 2, 3, 99], "given back");
         let text = print::table(&COLUMNS, &rows);

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bulk_move_stops_at_max() {
+    async fn bulk_move_stops_after_the_requested_number_of_items() {
         assert_eq!(swept(Some(130), 300, 0, 128).await, (Step { done: 130, left: 170 }, vec![128, 2]));
         assert_eq!(swept(Some(1), 300, 0, 128).await, (Step { done: 1, left: 299 }, vec![1]));
     }
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn redrive_of_the_source_queue_hints_at_its_dead_letter_queue() {
+    fn redrive_of_an_ordinary_queue_suggests_its_dead_letter_queue() {
         let source = QueueArgs { room: "lab".parse().expect("a room"), queue: "jobs".parse().expect("a queue") };
         let stats = |dead_count| v1::QueueStats { dead_letter_queue: "grave".into(), dead_count, ..Default::default() };
         let hint = |dead_count, left| dead_letter_hint(&source, stats(dead_count), left);

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn polling_follows_page_tokens_and_stops_at_max() {
+    async fn polling_reads_all_pages_and_stops_after_max_items() {
         let mut pages = [page(&[(1, 0)], "b"), page(&[(2, 0), (3, 0)], ""), page(&[(4, 0)], "")].into_iter();
         let mut asked = Vec::new();
         let look = async |page_token| {

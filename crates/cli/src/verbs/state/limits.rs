@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_given_limits_are_changed() {
+    fn limits_update_contains_only_the_limits_given_as_flags() {
         let without_flags = StateLimitsArgs {
             room: "lab".parse().expect("a room"),
             max_entries: None,

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn listing_continues_past_an_empty_page_and_has_the_revision_of_the_first_page() {
+    async fn list_reads_past_an_empty_page_and_reports_the_revision_of_the_first_page() {
         let page = |keys: &[&str], next_page_token: &str, revision, changed| v1::ListEntriesResponse {
             entries: keys.iter().map(|key| v1::Entry { key: (*key).into(), ..Default::default() }).collect(),
             next_page_token: next_page_token.into(),

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn put_flags_fill_the_request() {
+    fn put_flags_are_copied_into_the_put_entry_request() {
         let expected = v1::PutEntryRequest {
             name: "rooms/lab/state/game/phase".into(),
             value: "lobby".into(),
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn value_is_sent_unchanged_from_every_source() {
+    fn put_sends_the_value_unchanged_from_argument_text_json_or_file() {
         assert_eq!(request(&[""]).value, "");
         assert_eq!(request(&["-5"]).value, "-5");
         assert_eq!(request(&["--text=--a"]).value, "--a");
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn each_condition_flag_sets_its_condition() {
+    fn each_if_flag_sets_the_matching_write_condition() {
         let kind = |arguments: &[&str]| request(arguments).condition.and_then(|condition| condition.kind);
         assert_eq!(kind(&["a"]), None);
         assert_eq!(kind(&["a", "--if-revision", "0"]), Some(Kind::Revision(0)));

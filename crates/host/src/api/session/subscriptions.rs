@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn subscriptions_are_bounded() {
+    fn number_of_subscriptions_per_session_is_limited() {
         let mut subscriptions = Subscriptions::default();
         let all = MAX_SUBSCRIPTIONS as u64;
         (1..=all).for_each(|number| assert!(subscriptions.reserve(number).is_ok()));

@@ -94,7 +94,7 @@ fn empty_payload_or_clean_session_end_removes_awareness() {
 }
 
 #[test]
-fn pending_removal_is_published_before_the_sessions_new_awareness() {
+fn removal_of_old_awareness_is_published_before_the_same_sessions_new_awareness() {
     let mut viewed = awareness_with_viewer(Listener::Anonymous);
     let ada = session_number(ADA);
     viewed.show(Some(ADA), "1");

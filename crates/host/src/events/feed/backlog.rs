@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn large_update_is_split_into_parts_that_concatenate_to_it() {
+    fn large_update_is_split_into_parts_that_together_equal_the_update() {
         let large = update(5, 2 * PART_BYTES + 10);
         let mut backlog = Backlog::default();
         backlog.push_update(update(4, 10));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn small_updates_are_batched_up_to_the_element_size_limit() {
+    fn small_updates_are_grouped_into_batches_within_the_batch_size_limit() {
         let mut backlog = Backlog::default();
         (1..=30).for_each(|revision| backlog.push_update(update(revision, 10 << 10)));
         let mut seen = Vec::new();

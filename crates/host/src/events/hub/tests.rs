@@ -74,7 +74,7 @@ fn lagging_listener_is_notified_and_resumes_at_the_newest_event() {
 }
 
 #[test]
-fn dropped_events_are_counted_per_intended_recipient() {
+fn slow_listener_counts_only_lost_events_that_were_meant_for_it() {
     const EACH: usize = 10;
     let hub = Hub::default();
     let session = |number| SessionId([number; 16]);
@@ -104,7 +104,7 @@ fn dropped_events_are_counted_per_intended_recipient() {
 }
 
 #[test]
-fn events_beyond_the_byte_limit_stay_pending() {
+fn events_beyond_the_byte_limit_are_returned_by_the_next_read() {
     let hub = Hub::default();
     let mut listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
     hub.publish(ROOM, Channel::Messages, (1..=3).map(|n| event(n, None, Audience::All)));
@@ -126,7 +126,7 @@ fn events_of_one_revision_are_not_split_by_the_byte_limit() {
 }
 
 #[test]
-fn document_deletion_ends_the_channel_for_the_deleting_session_too() {
+fn deleting_a_document_ends_all_its_subscriptions_including_the_deleters_own() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);
     let channel = Channel::Document(DocumentNumber(1));
@@ -152,7 +152,7 @@ fn deleting_a_room_ends_all_its_listeners() {
 }
 
 #[tokio::test]
-async fn listener_that_waits_after_a_publish_is_still_woken() {
+async fn listener_is_woken_by_an_event_published_before_it_started_waiting() {
     let hub = Hub::default();
     let wake = Arc::new(Notify::new());
     let listening = hub.join(ROOM, Channel::Messages, Listener::Anonymous, wake.clone());

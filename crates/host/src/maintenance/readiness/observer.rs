@@ -160,14 +160,14 @@ mod tests {
     }
 
     #[test]
-    fn leaderless_follower_reports_its_vote_and_unapplied_entries() {
+    fn follower_without_a_leader_reports_that_it_is_a_voter_and_how_far_it_lags() {
         let expected =
             ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(30) };
         assert_eq!(replica_view(&status(&[1, 2, 3]), &heard(&[3])), expected);
     }
 
     #[test]
-    fn majority_is_reachable_if_over_half_of_the_voters_are_local_or_in_contact() {
+    fn majority_is_reachable_if_this_host_and_recently_heard_hosts_are_over_half_the_voters() {
         let cases: [(&[u64], &[u64], bool); 6] = [
             (&[1], &[], true),
             (&[1, 2], &[], false),
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn learners_and_voters_during_a_membership_change_count_as_non_voting() {
+    fn replica_counts_as_non_voting_if_it_is_a_learner_or_its_group_is_changing_members() {
         assert!(!replica_view(&status(&[2, 3]), &heard(&[])).has_vote);
         let changing = GroupStatus { changing: true, ..status(&[1, 2, 3]) };
         assert!(!replica_view(&changing, &heard(&[])).has_vote);

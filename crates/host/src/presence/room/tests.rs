@@ -106,7 +106,7 @@ fn attaching_again_updates_the_participant_and_keeps_its_uid() {
 }
 
 #[test]
-fn a_session_has_one_participant() {
+fn session_that_attaches_under_a_new_name_replaces_its_old_participant() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
@@ -145,7 +145,7 @@ fn refused_attach_keeps_the_callers_existing_participant() {
 }
 
 #[test]
-fn the_same_identity_may_take_a_name_over() {
+fn attach_with_replace_takes_over_a_name_held_by_the_same_identity() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
@@ -165,7 +165,7 @@ fn the_same_identity_may_take_a_name_over() {
 }
 
 #[test]
-fn unary_attach_renews_by_uid_and_reattaches_after_expiry() {
+fn unary_attach_with_a_uid_renews_the_lease_or_creates_a_new_participant_after_expiry() {
     let mut room = RoomPresence::default();
     room.attach(START, unary_attach_request("ada", None), uid(1)).expect("attached");
     let later = START.plus_ms(20_000);
@@ -189,7 +189,7 @@ fn participant_uid_cannot_be_used_by_another_identity() {
 }
 
 #[test]
-fn detaching_needs_the_session_or_the_uid() {
+fn detach_is_refused_without_the_participants_own_session_or_uid() {
     let mut room = RoomPresence::default();
     let ada = name("ada");
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");

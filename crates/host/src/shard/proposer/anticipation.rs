@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_waits_for_a_send_that_is_due_soon() {
+    fn lease_command_is_delayed_when_a_send_is_expected_soon() {
         let (mut anticipation, now) = state_after_two_sends(6 * MS, 3 * MS);
         assert_eq!(anticipation.wait_until(now), Some(now + 6 * MS));
         assert_eq!(anticipation.wait_until(now + MS), Some(now + 6 * MS), "later commands do not extend the wait");
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_does_not_wait_when_sends_are_rare_or_have_stopped() {
+    fn lease_command_is_not_delayed_when_sends_are_rare_or_have_stopped() {
         assert_eq!(Anticipation::default().wait_until(Instant::now()), None);
         let (mut rare, now) = state_after_two_sends(50 * MS, 3 * MS);
         assert_eq!(rare.wait_until(now), None);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn lease_waits_at_most_max_wait_for_a_send_even_with_a_slow_disk() {
+    fn lease_command_is_delayed_by_at_most_max_wait_even_with_a_slow_disk() {
         let (mut anticipation, now) = state_after_two_sends(1_001 * MS, 1_000 * MS);
         assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
     }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn leases_rarely_wait_when_the_expected_send_often_fails_to_arrive() {
+    fn lease_commands_are_rarely_delayed_when_expected_sends_often_fail_to_arrive() {
         assert_eq!(waits(|_| false), 1_000);
         assert!(waits(|wait| wait % 10 == 0) > 850);
         assert!(waits(|wait| wait % 2 == 0) < 50);

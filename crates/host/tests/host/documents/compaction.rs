@@ -107,7 +107,7 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
 }
 
 #[tokio::test]
-async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state() {
+async fn reader_resuming_from_before_a_second_compaction_gets_the_full_document() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, mut author) = compacted(&cluster).await;
     let first = [0, 1, 2].map(|host| held.header(host).unwrap().base_revision);
@@ -133,7 +133,7 @@ async fn growing_document_is_compacted_again_and_old_cursors_get_the_full_state(
 }
 
 #[tokio::test]
-async fn deleted_documents_data_is_removed_from_all_replicas() {
+async fn deleting_a_document_removes_its_data_from_all_replicas() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (held, ada, _) = compacted(&cluster).await;
     ada.delete_document(NOTES).await.unwrap();

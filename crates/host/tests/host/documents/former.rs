@@ -112,7 +112,7 @@ async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
 }
 
 #[tokio::test]
-async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
+async fn resuming_a_document_stream_is_refused_if_its_path_now_names_another_document() {
     let (_cluster, ada) = lab_at_latest_feature_level().await;
     let (mut old, mut new) = (replica(EDITOR), replica(EDITOR + 1));
     let cursor = ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
@@ -138,7 +138,7 @@ async fn resuming_by_revision_is_refused_if_the_path_has_another_document() {
 }
 
 #[tokio::test]
-async fn pushed_copy_recreates_a_deleted_document_only_with_create_set() {
+async fn pushing_old_content_recreates_a_deleted_document_only_if_create_is_true() {
     let (_cluster, ada) = lab_at_latest_feature_level().await;
     let update = replica(EDITOR).insert(TEXT, 0, "old").unwrap();
     let request = v1::PushUpdateRequest { request_id: "first".into(), ..push_request(NOTES, update.clone()) };

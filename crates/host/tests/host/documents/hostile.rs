@@ -75,7 +75,7 @@ async fn updates_with_missing_dependencies_are_not_stored() {
 }
 
 #[tokio::test]
-async fn a_mutated_update_is_refused_or_harmless() {
+async fn update_with_flipped_bits_does_not_stop_the_host_from_serving() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let first = author.insert(TEXT, 0, "some text to begin with").unwrap();

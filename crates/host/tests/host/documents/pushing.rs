@@ -35,7 +35,7 @@ async fn update_is_refused_until_its_dependency_is_pushed() {
 }
 
 #[tokio::test]
-async fn session_stays_open_after_an_update_with_a_clock_gap() {
+async fn session_stays_open_after_an_update_that_skips_yjs_clock_values() {
     let (_cluster, ada) = lab().await;
     let mut author = replica(1);
     let updates: Vec<_> = (0..4).map(|at| author.insert(TEXT, at, "x").unwrap()).collect();
@@ -111,7 +111,7 @@ async fn missing_document_is_not_created_when_create_is_false() {
 }
 
 #[tokio::test]
-async fn a_session_pushes_into_its_own_room_only() {
+async fn session_cannot_push_an_update_to_another_room() {
     let (_cluster, ada) = lab().await;
     let mut session = ada.begin("lab").await.unwrap();
     let update = replica(1).insert(TEXT, 0, "a").unwrap();

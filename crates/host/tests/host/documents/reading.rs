@@ -38,7 +38,7 @@ fn first_page(page_bytes: u32) -> v1::DescribeDocumentRequest {
 }
 
 #[tokio::test]
-async fn a_value_is_read_by_its_pointer() {
+async fn json_pointer_selects_one_value_of_a_document() {
     let (_cluster, ada) = lab().await;
     let patch = r#"[{"op":"add","path":"/board","value":{"cards":[{"at":1766519176000}],"a/b":""}}]"#;
     let request = v1::PatchDocumentRequest { name: NOTES.into(), patch: patch.into(), ..Default::default() };

@@ -99,7 +99,7 @@ async fn slow_document_subscriber_converges_to_the_same_text() {
 }
 
 #[tokio::test]
-async fn room_subscriber_catches_up_from_a_compacted_document_base() {
+async fn room_subscriber_catches_up_on_a_document_after_its_updates_were_compacted() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut stream = ada.begin("lab").await.unwrap();
@@ -133,7 +133,7 @@ fn first_update() -> Bytes {
 }
 
 #[tokio::test]
-async fn an_open_document_stays_open_when_it_is_renamed_and_ends_when_it_is_deleted() {
+async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];

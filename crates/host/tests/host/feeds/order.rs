@@ -36,7 +36,7 @@ async fn message_log_can_be_followed_from_any_revision() {
 }
 
 #[tokio::test]
-async fn own_messages_are_not_echoed_live_or_from_storage() {
+async fn session_does_not_receive_its_own_messages_live_or_from_storage() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut own = ada.begin("lab").await.unwrap();
@@ -50,7 +50,7 @@ async fn own_messages_are_not_echoed_live_or_from_storage() {
 }
 
 #[tokio::test]
-async fn every_event_comes_before_the_reply_of_its_revision() {
+async fn event_arrives_before_any_reply_with_the_same_revision() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut own = ada.begin("lab").await.unwrap();
@@ -88,7 +88,7 @@ async fn every_event_comes_before_the_reply_of_its_revision() {
 }
 
 #[tokio::test]
-async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
+async fn reply_is_sent_after_earlier_events_even_if_the_client_reads_slowly() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
@@ -107,7 +107,7 @@ async fn a_reply_waits_for_the_events_before_it_however_slowly_they_are_read() {
 }
 
 #[tokio::test]
-async fn reply_to_a_retried_frame_waits_for_resumed_subscriptions() {
+async fn reply_to_a_retried_frame_is_sent_after_earlier_events_of_resumed_subscriptions() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
@@ -148,7 +148,7 @@ async fn reply_to_a_retried_frame_waits_for_resumed_subscriptions() {
 }
 
 #[tokio::test]
-async fn subscription_that_fails_to_resume_does_not_block_replies() {
+async fn failure_to_resume_a_subscription_does_not_block_the_sessions_replies() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -159,7 +159,7 @@ async fn subscription_that_fails_to_resume_does_not_block_replies() {
 }
 
 #[tokio::test]
-async fn slow_client_gets_resumed_subscription_events_before_its_reply() {
+async fn slow_client_gets_missed_events_before_the_reply_to_its_next_request() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
@@ -200,7 +200,7 @@ fn get_room() -> Asked {
 }
 
 #[tokio::test]
-async fn invalid_subscription_is_refused_and_its_number_stays_free() {
+async fn refused_subscription_leaves_its_subscription_number_reusable() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
@@ -243,7 +243,7 @@ async fn invalid_subscription_is_refused_and_its_number_stays_free() {
 }
 
 #[tokio::test]
-async fn a_subscription_sees_the_sessions_own_writes_before_it() {
+async fn subscription_catch_up_includes_the_sessions_earlier_writes() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

@@ -173,7 +173,7 @@ async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64>
 }
 
 #[tokio::test]
-async fn watcher_sees_only_allowed_paths_and_gets_full_content_of_a_document_renamed_into_one() {
+async fn watcher_sees_a_private_document_in_full_only_once_renamed_to_a_permitted_path() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

@@ -94,7 +94,7 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn worker_limited_to_one_delivery_processes_other_items_between_crashes() {
+async fn poison_item_is_dead_lettered_and_the_rest_processed_by_a_one_at_a_time_worker() {
     let (_cluster, ada) = queue_with_max_attempts(3).await;
     ada.send(batch(JOBS, ["one", "deadly", "two", "three"].map(item).to_vec())).await.unwrap();
     let (done, crashes) = ada.process_queue_until_empty(1).await;
@@ -134,7 +134,7 @@ async fn items_of_a_group_stay_in_order_across_worker_crashes() {
 }
 
 #[tokio::test]
-async fn unreported_crash_counts_no_failed_attempt_but_a_reported_crash_does() {
+async fn crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_it() {
     let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
@@ -178,7 +178,7 @@ async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
 }
 
 #[tokio::test]
-async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
+async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_session() {
     let (_cluster, ada) = queue_with_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
@@ -202,7 +202,7 @@ async fn resumed_session_keeps_deliveries_and_new_session_fails_them() {
 }
 
 #[tokio::test]
-async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
+async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once_receive() {
     let (_cluster, ada) = queue_with_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let both = v1::ReceiveItemsRequest { max_items: 2, ..receive_request(JOBS, NO_WAIT, SHORT_LEASE) };
@@ -221,7 +221,7 @@ async fn at_most_once_receive_leaves_suspect_items_to_the_next_waiter() {
 }
 
 #[tokio::test]
-async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt() {
+async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_attempt() {
     let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     // The host counts leases that expire within half a lease duration of each other as one crash. Use a long lease, so
@@ -243,7 +243,7 @@ async fn crash_while_holding_several_unary_deliveries_counts_no_failed_attempt()
 }
 
 #[tokio::test]
-async fn receive_marked_as_restarted_fails_the_consumers_earlier_deliveries() {
+async fn receive_with_the_restarted_flag_marks_the_consumers_earlier_deliveries_as_failed() {
     let (_cluster, ada) = queue_with_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     ada.receive_one_as(WORKER).await;

@@ -81,7 +81,7 @@ async fn delivery_stream_receives_items_as_they_are_sent() {
 }
 
 #[tokio::test]
-async fn a_consumer_never_holds_more_than_its_window() {
+async fn consumer_never_holds_more_unacked_deliveries_than_it_asked_for() {
     const WINDOW: usize = 4;
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 40])).await.unwrap();
@@ -101,7 +101,7 @@ async fn a_consumer_never_holds_more_than_its_window() {
 }
 
 #[tokio::test]
-async fn nack_or_lease_expiry_frees_a_slot_in_the_window() {
+async fn nack_or_lease_expiry_lets_a_full_consumer_receive_another_item() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
@@ -114,7 +114,7 @@ async fn nack_or_lease_expiry_frees_a_slot_in_the_window() {
 }
 
 #[tokio::test]
-async fn credit_widens_the_window_of_a_subscription() {
+async fn credit_frame_lets_a_subscription_hold_more_deliveries() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
@@ -133,7 +133,7 @@ async fn credit_widens_the_window_of_a_subscription() {
 }
 
 #[tokio::test]
-async fn credit_sent_while_the_subscription_opens_is_applied() {
+async fn flow_control_credit_sent_right_after_subscribe_is_not_lost() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
@@ -177,7 +177,7 @@ async fn session_can_consume_and_ack_items_that_it_sent_itself() {
 }
 
 #[tokio::test]
-async fn reconnecting_consumer_gets_its_held_deliveries_without_a_new_lease() {
+async fn reconnecting_consumer_gets_its_unacked_deliveries_again_under_the_same_lease() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut first = ada.consume(consume("worker", 3)).await.unwrap();
@@ -202,7 +202,7 @@ async fn reconnecting_consumer_gets_its_held_deliveries_without_a_new_lease() {
 }
 
 #[tokio::test]
-async fn large_held_deliveries_are_resent_in_several_batches() {
+async fn large_unacked_deliveries_are_resent_in_several_batches_on_reconnect() {
     const ITEM_BYTES: usize = 200 << 10;
     let (_cluster, ada) = with_queue(default_settings()).await;
     for _ in 0..5 {
@@ -248,7 +248,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
 }
 
 #[tokio::test]
-async fn closed_streams_deliveries_stay_leased_until_they_expire() {
+async fn deliveries_stay_leased_until_expiry_after_their_stream_closes() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
@@ -326,7 +326,7 @@ async fn waiting_consumers_receive_items_round_robin() {
 }
 
 #[tokio::test]
-async fn full_consumer_does_not_block_deliveries_to_other_consumers() {
+async fn consumer_at_its_delivery_limit_does_not_block_other_consumers() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();

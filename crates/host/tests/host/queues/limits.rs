@@ -47,7 +47,7 @@ async fn closed_queue_refuses_sends_but_accepts_acks() {
 }
 
 #[tokio::test]
-async fn consumer_at_its_limit_is_skipped_until_it_settles_a_delivery() {
+async fn consumer_at_its_delivery_limit_gets_no_item_until_it_acks_one() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
     let (cluster, ada) = with_queue(settings).await;
     let bob = ada.claiming(cluster.claims("bob"));
@@ -81,7 +81,7 @@ async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
 }
 
 #[tokio::test]
-async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
+async fn receivers_wait_at_the_max_in_flight_limit_until_deliveries_are_acked() {
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..default_settings() }).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
@@ -97,7 +97,7 @@ async fn max_in_flight_limits_leases_and_acks_unblock_waiting_receivers() {
 
 /// Like a default gRPC client, the test client rejects any response larger than 4 MiB.
 #[tokio::test]
-async fn the_largest_receives_fit_a_default_grpc_client() {
+async fn largest_possible_receive_response_fits_the_default_grpc_message_limit() {
     const RECEIVED_AT_ONCE: usize = 128;
     let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..default_settings() }).await;
 

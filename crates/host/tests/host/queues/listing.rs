@@ -106,7 +106,7 @@ async fn listed_item_includes_all_its_send_options() {
 }
 
 #[tokio::test]
-async fn get_item_returns_the_listed_item_by_call_and_frame_until_it_is_acknowledged() {
+async fn get_item_matches_the_listing_in_calls_and_sessions_until_the_item_is_acked() {
     let (cluster, ada) = with_queue(default_settings()).await;
     let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the latest feature level", is_latest).await;

@@ -111,7 +111,7 @@ async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() 
 }
 
 #[tokio::test]
-async fn stored_results_of_queue_operations_survive_a_leader_change() {
+async fn queue_request_retried_after_a_leader_change_gets_its_original_reply() {
     let mut cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let (mut first, taken) = start_session_holding_three_deliveries(&ada).await;

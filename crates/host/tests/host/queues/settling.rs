@@ -60,7 +60,7 @@ async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
 }
 
 #[tokio::test]
-async fn an_extended_lease_is_longer_and_a_shortened_one_ends_sooner() {
+async fn extending_a_lease_can_move_its_expiry_later_or_earlier() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("longer"), item("shorter")])).await.unwrap();
     let longer = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
@@ -91,7 +91,7 @@ async fn at_most_once_receive_removes_the_item_on_delivery() {
 }
 
 #[tokio::test]
-async fn ack_nack_or_extend_after_lease_expiry_is_stale_and_has_no_effect() {
+async fn ack_nack_or_lease_extension_after_expiry_returns_stale_and_changes_nothing() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
@@ -107,7 +107,7 @@ async fn ack_nack_or_extend_after_lease_expiry_is_stale_and_has_no_effect() {
 }
 
 #[tokio::test]
-async fn settling_an_earlier_attempt_does_not_affect_the_current_delivery() {
+async fn ack_or_nack_of_an_earlier_attempt_does_not_affect_the_current_delivery() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();

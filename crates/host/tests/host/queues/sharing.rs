@@ -19,7 +19,7 @@ impl Caller {
 }
 
 #[tokio::test]
-async fn workers_with_one_token_are_not_given_each_others_jobs() {
+async fn workers_that_share_an_access_token_do_not_get_each_others_deliveries() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 6])).await.unwrap();
     let mut first = ada.consume(consume("", 2)).await.unwrap();
@@ -59,7 +59,7 @@ async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
 }
 
 #[tokio::test]
-async fn a_newer_stream_of_a_consumer_ends_the_older() {
+async fn opening_a_second_stream_for_a_consumer_ends_its_first_stream() {
     let (cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let mut first = ada.consume(consume("worker", 2)).await.unwrap();
@@ -105,7 +105,7 @@ async fn burst_of_items_is_shared_among_waiting_consumers() {
 }
 
 #[tokio::test]
-async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
+async fn consumer_at_its_limit_gets_items_again_when_the_limit_is_raised() {
     let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..default_settings() };
     let (_cluster, ada) = with_queue(most(1)).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
@@ -118,7 +118,7 @@ async fn full_consumer_resumes_when_the_per_consumer_limit_is_raised() {
 }
 
 #[tokio::test]
-async fn named_consumers_unary_deliveries_count_toward_its_stream_window() {
+async fn unary_receives_under_a_consumer_name_count_toward_that_consumers_stream_limit() {
     let (_cluster, ada) = with_queue(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     let named =

@@ -39,7 +39,7 @@ fn dead(shard: &mut Shard) -> Vec<u64> {
 }
 
 #[test]
-fn crash_with_one_delivery_counts_as_attempt_and_other_items_go_first() {
+fn item_held_alone_in_a_crash_loses_an_attempt_and_is_redelivered_after_other_items() {
     let mut shard = sent(attempts(3), 3);
     assert_eq!(streamed(&mut shard, "w", 1), [(1, 1)]);
     restart_client(&mut shard, "w");
@@ -112,7 +112,7 @@ fn busy_consumer_receives_ready_items_but_no_item_suspected_of_a_crash() {
 }
 
 #[test]
-fn crash_suspect_item_becomes_ready_if_no_idle_consumer_takes_it_in_time() {
+fn item_suspected_of_a_crash_becomes_ready_if_no_idle_consumer_takes_it_in_time() {
     let mut shard = sent(attempts(1), 4);
     streamed(&mut shard, "lost", 2);
     streamed(&mut shard, "busy", 1);
@@ -232,7 +232,7 @@ fn crash_fails_only_deliveries_of_the_same_consumer() {
 }
 
 #[test]
-fn starting_a_stream_ends_at_most_128_old_leases_per_command() {
+fn restarting_a_consumer_ends_at_most_128_of_its_old_leases_per_command() {
     let mut shard = sent(SettingsPatch::default(), 300);
     for _ in 0..3 {
         assert_eq!(leased(shard.run(stream_lease_command("w", 100, 300))).len(), 100);
@@ -246,7 +246,7 @@ fn starting_a_stream_ends_at_most_128_old_leases_per_command() {
 }
 
 #[test]
-fn ninth_crash_with_several_deliveries_counts_as_an_attempt() {
+fn ninth_crash_of_a_consumer_holding_several_items_counts_as_a_delivery_attempt() {
     let mut shard = sent(attempts(1), 2);
     for attempt in 1..=9 {
         shard.wait(60 * MINUTE);

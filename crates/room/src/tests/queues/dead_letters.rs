@@ -79,7 +79,7 @@ fn item_is_dead_lettered_after_max_attempts() {
 }
 
 #[test]
-fn nack_of_the_last_attempt_dead_letters_immediately() {
+fn nack_of_the_last_attempt_moves_the_item_to_the_dead_letter_queue_immediately() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(1)));
     shard.run(send(&["a"]));
@@ -110,7 +110,7 @@ fn rejected_item_is_dead_lettered_regardless_of_attempts() {
 }
 
 #[test]
-fn item_without_attempt_limit_is_retried_and_keeps_its_newest_failures() {
+fn item_without_an_attempt_limit_is_always_retried_and_records_its_newest_failures() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(0)));
     shard.run(send(&["a"]));
@@ -208,7 +208,7 @@ fn item_sent_directly_to_a_dead_letter_queue_can_be_dead_lettered() {
 }
 
 #[test]
-fn dead_letters_expire_by_the_retention_of_the_dead_letter_queue() {
+fn dead_letters_expire_after_the_retention_time_of_the_dead_letter_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("jobs.dead", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
     shard.run(send_with(&["a"], || ItemOptions { ttl_ms: Some(100), ..group("g") }));
@@ -227,7 +227,7 @@ fn dead_letters_expire_by_the_retention_of_the_dead_letter_queue() {
 }
 
 #[test]
-fn many_dead_letters_in_one_command_create_one_dead_letter_queue() {
+fn dead_lettering_many_items_in_one_command_creates_the_dead_letter_queue_once() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(1)));
     shard.run(send(&["x"; 100]));

@@ -56,7 +56,7 @@ fn deleted_queue_leaves_no_keys_after_its_records_expire() {
 }
 
 #[test]
-fn ack_for_a_deleted_queue_is_stale_in_the_recreated_queue() {
+fn late_ack_for_an_item_of_a_deleted_queue_has_no_effect_on_the_recreated_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
     shard.run(lease_command_for_receiver(1, crate::Receiver::Unnamed, false, 1_000));

@@ -58,7 +58,7 @@ fn failed_item_stays_first_in_its_group() {
 }
 
 #[test]
-fn next_item_of_a_group_becomes_ready_however_the_first_is_removed() {
+fn next_item_of_a_group_becomes_ready_after_any_kind_of_removal_of_the_first() {
     type Way = (&'static str, fn(&mut Shard));
     let ways: [Way; 8] = [
         ("acked", |shard| {
@@ -133,7 +133,7 @@ fn delayed_item_blocks_only_its_own_group() {
 }
 
 #[test]
-fn successor_of_an_expired_group_item_is_delivered_in_send_order() {
+fn when_the_first_item_of_a_group_expires_the_next_is_delivered_in_send_order() {
     let mut shard = Shard::with_room();
     let short = ItemOptions { ttl_ms: Some(10), ..group("g") };
     shard.run(send_each(&[
@@ -151,7 +151,7 @@ fn successor_of_an_expired_group_item_is_delivered_in_send_order() {
 }
 
 #[test]
-fn successor_of_an_expired_group_item_precedes_lower_priorities() {
+fn when_the_first_item_of_a_group_expires_the_next_is_delivered_by_its_priority() {
     let mut shard = Shard::with_room();
     let short = |priority| ItemOptions { ttl_ms: Some(10), ..of("g", priority) };
     shard.run(send_each(&[

@@ -132,7 +132,7 @@ fn lease_duration_defaults_to_the_queue_setting() {
 }
 
 #[test]
-fn retried_receive_returns_the_deliveries_it_still_holds() {
+fn retried_receive_returns_the_same_deliveries_while_they_are_still_leased() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d"]));
     let first = leased(shard.run(lease_command_for_receiver(2, session(1), false, 30_000)));
@@ -202,7 +202,7 @@ fn expired_item_is_not_delivered() {
 }
 
 #[test]
-fn lease_command_that_stops_after_too_many_expired_items_wakes_consumers() {
+fn lease_command_that_gives_up_skipping_expired_items_wakes_consumers_to_retry() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
         shard.run(send_with(&["short"; 100], || ttl(10)));
@@ -229,7 +229,7 @@ fn lease_reads_only_the_items_it_delivers() {
 }
 
 #[test]
-fn leasing_mixed_priorities_skips_no_item() {
+fn leasing_items_of_mixed_priorities_skips_no_item() {
     let mut shard = Shard::with_room();
     for round in 0..20u8 {
         shard.run(send_with(&["x", "y"], || priority(round % 10)));
@@ -261,7 +261,7 @@ fn lease_without_ready_items_writes_nothing() {
 }
 
 #[test]
-fn released_delivery_does_not_count_as_an_attempt() {
+fn delivery_returned_unprocessed_does_not_count_as_an_attempt() {
     let mut shard = Shard::with_room();
     let settings = SettingsPatch { max_attempts: Some(2), backoff_ms: Some(100), ..SettingsPatch::default() };
     shard.run(make(settings));

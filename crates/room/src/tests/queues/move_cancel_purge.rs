@@ -270,7 +270,7 @@ fn message_id_of_a_cancelled_item_can_be_reused() {
 }
 
 #[test]
-fn purge_frees_message_ids_from_feature_level_2_on() {
+fn message_ids_of_purged_items_can_be_reused_from_feature_level_2_on() {
     let late = ItemOptions { not_before: NotBefore::After(60_000), ..message("late") };
     let all = [
         ("held", message("held")),
@@ -296,7 +296,7 @@ fn purge_frees_message_ids_from_feature_level_2_on() {
 }
 
 #[test]
-fn redriven_dead_letter_gets_a_new_expiry_time() {
+fn dead_letter_moved_back_to_its_queue_gets_a_new_expiry_time() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { retention_ms: Some(Some(700)), ..SettingsPatch::default() }));
     shard.run(send_with(&["a"], || ttl(100)));
@@ -388,7 +388,7 @@ fn purge_of_items_with_options_stops_at_its_byte_limit() {
 }
 
 #[test]
-fn purge_reads_no_item_beyond_its_limit() {
+fn purge_does_not_read_items_beyond_its_byte_limit() {
     let mut shard = Shard::with_room();
     let large = "x".repeat(1 << 20);
     for id in ["a", "b", "c", "d", "e", "f"] {
@@ -400,7 +400,7 @@ fn purge_reads_no_item_beyond_its_limit() {
 }
 
 #[test]
-fn purging_a_group_wakes_no_consumer() {
+fn purging_the_items_of_a_group_wakes_no_consumer() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a", "b", "c"], || group("g")));
     let mut effects = Vec::new();

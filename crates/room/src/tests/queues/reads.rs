@@ -106,7 +106,7 @@ fn item_lookup_matches_the_listing_in_every_state() {
 }
 
 #[test]
-fn lookup_of_items_sent_in_one_batch_matches_the_listing_until_removal() {
+fn lookup_by_number_matches_the_listing_for_items_sent_in_one_batch() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 128]));
     shard.run(send(&["a", "b", "c"]));
@@ -142,7 +142,7 @@ fn listed_items_include_attempts_and_dead_letter_details() {
 }
 
 #[test]
-fn failures_of_dead_letters_count_towards_the_bytes_of_a_page() {
+fn failure_texts_of_dead_letters_count_towards_the_page_size_limit() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);
@@ -204,7 +204,7 @@ fn consumers_are_listed_with_their_lease_counts() {
 }
 
 #[test]
-fn reading_the_leases_of_a_consumer_returns_the_original_deliveries() {
+fn listing_the_leases_of_a_consumer_returns_the_items_as_they_were_delivered() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c", "d", "e"]));
     let receiver = Receiver::Consumer { participant: ann() };

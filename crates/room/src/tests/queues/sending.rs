@@ -208,7 +208,7 @@ fn send_with_a_duplicate_message_id_adds_no_item() {
 }
 
 #[test]
-fn message_id_is_deduplicated_per_queue_even_after_an_ack() {
+fn duplicate_message_id_in_the_same_queue_is_detected_even_after_the_item_was_acked() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["a"], || message("m")));
     assert_eq!(shard.run(on("other", send_with(&["a"], || message("m")))), sent(1, 3));
@@ -262,7 +262,7 @@ fn zero_deduplication_window_detects_no_duplicates() {
 }
 
 #[test]
-fn expiring_message_ids_stops_at_the_work_limit() {
+fn one_advance_command_expires_a_limited_number_of_message_ids() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
     for first in 0..3 {
@@ -289,7 +289,7 @@ fn empty_send_creates_a_valid_empty_queue() {
 }
 
 #[test]
-fn each_visible_queue_change_creates_exactly_one_revision() {
+fn each_queue_change_that_watchers_see_increments_the_room_revision_once() {
     let mut shard = Shard::with_room();
     let steps: Vec<(Operation, u64)> = vec![
         (send(&["a", "b"]), 1),

@@ -229,7 +229,7 @@ fn one_send_drops_at_most_1024_items_from_a_full_queue() {
 }
 
 #[test]
-fn send_that_cannot_drop_enough_items_exceeds_the_byte_limit_until_later_sends() {
+fn large_send_may_exceed_the_queue_byte_limit_until_a_later_send_drops_more_items() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(1 << 20, 2_000, Overflow::DropOldest)));
     for _ in 0..16 {

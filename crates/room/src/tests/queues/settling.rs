@@ -75,7 +75,7 @@ fn nacked_item_is_ready_immediately_or_after_its_delay() {
 }
 
 #[test]
-fn settling_a_delivery_twice_changes_nothing() {
+fn ack_or_nack_of_an_already_finished_delivery_changes_nothing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(2);
@@ -99,7 +99,7 @@ fn settling_a_delivery_twice_changes_nothing() {
 }
 
 #[test]
-fn one_command_settles_each_delivery_once() {
+fn delivery_listed_twice_in_one_nack_is_nacked_only_once() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b"]));
     shard.lease(2);
@@ -150,7 +150,7 @@ fn lease_extension_counts_from_now_and_defaults_to_the_queue_setting() {
 }
 
 #[test]
-fn queue_totals_count_sends_deliveries_acks_and_failures() {
+fn queue_counts_its_total_sends_deliveries_acks_and_failures() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);

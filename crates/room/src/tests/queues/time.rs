@@ -7,7 +7,7 @@ use crate::{DeliveryResult, Endings, ItemOptions, NotBefore, Outcome, Receiver, 
 use DeliveryResult::{AlreadyDone, Done, Stale};
 
 #[test]
-fn expired_lease_requeues_the_item_in_its_original_order() {
+fn item_whose_lease_expired_returns_to_its_original_position_in_the_queue() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
@@ -36,7 +36,7 @@ fn shard_clock_never_moves_backwards() {
 }
 
 #[test]
-fn repeated_ack_is_stale_after_the_ack_record_expires() {
+fn repeated_ack_is_reported_as_stale_once_the_record_of_the_first_ack_has_expired() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a", "b", "c"]));
     shard.lease(3);
@@ -54,7 +54,7 @@ fn repeated_ack_is_stale_after_the_ack_record_expires() {
 }
 
 #[test]
-fn expiring_leases_stops_at_the_work_limit() {
+fn one_advance_command_expires_a_limited_number_of_leases() {
     let mut shard = Shard::with_room();
     shard.run(send(&["x"; 50]));
     shard.lease_to_separate_consumers(50);
@@ -68,7 +68,7 @@ fn expiring_leases_stops_at_the_work_limit() {
 }
 
 #[test]
-fn making_delayed_items_ready_stops_at_the_work_limit() {
+fn one_advance_command_makes_a_limited_number_of_delayed_items_ready() {
     let mut shard = Shard::with_room();
     let late = || ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     shard.run(send_with(&["x"; 50], late));
@@ -82,7 +82,7 @@ fn making_delayed_items_ready_stops_at_the_work_limit() {
 }
 
 #[test]
-fn expiring_items_stops_at_the_work_limit() {
+fn one_advance_command_expires_a_limited_number_of_items() {
     let mut shard = Shard::with_room();
     shard.run(send_with(&["x"; 50], || ttl(100)));
     shard.wait(100);
@@ -95,7 +95,7 @@ fn expiring_items_stops_at_the_work_limit() {
 }
 
 #[test]
-fn items_expire_in_every_waiting_state() {
+fn ready_delayed_and_grouped_items_expire_after_their_time_to_live() {
     let mut shard = Shard::with_room();
     let short = |options| ItemOptions { ttl_ms: Some(100), ..options };
     shard.run(send_each(&[
@@ -148,7 +148,7 @@ fn time_to_live_starts_when_the_delay_ends() {
 /// The items are so large that one `Advance` command reaches its byte limit before it has handled all items with
 /// expired timers.
 #[test]
-fn timer_work_stops_at_the_byte_limit() {
+fn one_advance_command_handles_a_limited_number_of_item_bytes() {
     let large = "x".repeat(1 << 20);
     let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
     let dies = SettingsPatch { max_attempts: Some(1), ..SettingsPatch::default() };
@@ -174,7 +174,7 @@ fn timer_work_stops_at_the_byte_limit() {
 }
 
 #[test]
-fn leased_item_does_not_expire_until_it_is_settled() {
+fn leased_item_past_its_time_to_live_stays_until_it_is_acked_or_nacked() {
     for (nacking, is_acked) in [(ack(&[(1, 1)]), true), (nack(&[(1, 1)], Some(50)), false), (reject(&[(1, 1)]), false)]
     {
         let mut shard = Shard::with_room();
@@ -241,7 +241,7 @@ fn queue_retention_caps_the_time_to_live_of_items() {
 }
 
 #[test]
-fn timers_of_several_queues_in_one_command_share_one_revision() {
+fn lease_expiries_in_several_queues_in_one_command_share_one_revision() {
     let mut shard = Shard::with_room();
     for name in ["a", "b", "c"] {
         shard.run(on(name, send(&["x"])));

@@ -17,7 +17,7 @@ fn address_of(collector: Option<&Collector>) -> Option<String> {
 }
 
 #[test]
-fn nothing_is_exported_unless_a_collector_is_named() {
+fn nothing_is_exported_unless_a_collector_endpoint_is_set() {
     let quiet = settings(&[]);
     assert_eq!((&quiet.traces, &quiet.metrics), (&None, &None));
     assert_eq!((quiet.identity.service.as_str(), quiet.sampled), ("conclave-host", SAMPLED));
@@ -26,7 +26,7 @@ fn nothing_is_exported_unless_a_collector_is_named() {
 }
 
 #[test]
-fn traces_and_metrics_can_be_redirected_or_disabled_separately() {
+fn traces_and_metrics_can_have_separate_endpoints_or_be_disabled_separately() {
     let of = |more: &[(&str, &str)]| {
         let settings = settings(&[&[COLLECTOR], more].concat());
         assert_eq!(ignored(&settings), [""; 0]);
@@ -42,7 +42,7 @@ fn traces_and_metrics_can_be_redirected_or_disabled_separately() {
 }
 
 #[test]
-fn signal_specific_variables_override_general_ones() {
+fn variables_for_only_traces_or_only_metrics_override_the_shared_variables() {
     let said = settings(&[
         COLLECTOR,
         ("EXPORTER_OTLP_HEADERS", "x-key=common"),
@@ -139,7 +139,7 @@ fn valid_list_elements_are_used_and_invalid_ones_ignored() {
 }
 
 #[test]
-fn invalid_endpoint_disables_export_of_that_signal() {
+fn invalid_traces_endpoint_disables_trace_export_but_not_metrics_export() {
     for endpoint in ["https://vendor:443", "vendor:4317", "vendor"] {
         let said = settings(&[COLLECTOR, ("EXPORTER_OTLP_TRACES_ENDPOINT", endpoint)]);
         assert_eq!((address_of(said.traces.as_ref()), said.metrics.is_some()), (None, true), "{endpoint}");

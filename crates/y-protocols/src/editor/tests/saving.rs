@@ -62,7 +62,7 @@ fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
 }
 
 #[test]
-fn number_of_reported_reasons_per_update_is_limited() {
+fn editor_gets_a_limited_number_of_rejection_reasons_per_update() {
     // Build an update with 300 values in the legacy JSON encoding of Yjs, which Conclave does not support. The values
     // are spread over 30 root types, and each root type yields a different rejection reason.
     let mut update = Vec::new();
@@ -80,7 +80,7 @@ fn number_of_reported_reasons_per_update_is_limited() {
 }
 
 #[test]
-fn value_too_large_for_old_hosts_is_deferred_until_the_upgrade() {
+fn value_too_large_for_old_hosts_is_saved_after_the_cluster_upgrade() {
     for host_says_so in [true, false] {
         let mut harness = opened(Dialect::YWebsocket, false);
         let max_update_bytes = if host_says_so { 512 << 10 } else { 0 };
@@ -116,7 +116,7 @@ fn value_too_large_for_old_hosts_is_deferred_until_the_upgrade() {
 }
 
 #[test]
-fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
+fn later_edits_are_saved_once_the_user_deletes_a_value_too_large_for_old_hosts() {
     let plain = Dialect::YWebsocket;
     let mut harness = opened(plain.clone(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
@@ -141,7 +141,7 @@ fn deleting_a_deferred_value_lets_the_remaining_edits_be_saved() {
 }
 
 #[test]
-fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
+fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() {
     for dialect in [Dialect::YWebsocket, hocuspocus()] {
         let mut harness = opened(dialect.clone(), false);
         harness.hear(Message::SyncStep1(&[0])).live();
@@ -171,7 +171,7 @@ fn edits_after_a_clock_gap_are_requested_once_the_gap_is_filled() {
 }
 
 #[test]
-fn hocuspocus_editor_is_notified_once_that_a_value_awaits_an_upgrade() {
+fn hocuspocus_editor_is_told_once_that_a_large_value_is_saved_only_after_the_upgrade() {
     let mut harness = opened(hocuspocus(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
     harness.take(ServerFrame {
@@ -188,7 +188,7 @@ fn hocuspocus_editor_is_notified_once_that_a_value_awaits_an_upgrade() {
 }
 
 #[test]
-fn stale_state_vector_from_a_new_host_does_not_lower_known_clocks() {
+fn stale_state_vector_from_a_new_host_does_not_lower_the_gateways_state_vector() {
     let plain = Dialect::YWebsocket;
     let mut harness = opened(plain.clone(), false);
     harness.synced().hear(Message::Update(&FIRST));
@@ -200,7 +200,7 @@ fn stale_state_vector_from_a_new_host_does_not_lower_known_clocks() {
 /// An editor that is far behind receives one update that can hold the whole document. That update can have more than
 /// `MAX_UPDATE_CLIENTS` Yjs clients, and the gateway must still record the clocks of all of them.
 #[test]
-fn catch_up_update_over_the_client_limit_advances_the_known_clocks() {
+fn gateway_records_all_clocks_of_a_catch_up_update_with_too_many_yjs_clients() {
     const CLIENTS: u64 = MAX_UPDATE_CLIENTS as u64 + 1;
     let mut update = Vec::new();
     crate::lib0::Write::put_number(&mut update, CLIENTS);
@@ -238,7 +238,7 @@ fn document_full_error_is_reported_once_and_not_per_keystroke() {
 }
 
 #[test]
-fn deletion_triggers_a_rate_limited_retry_of_rejected_updates() {
+fn deleting_content_retries_rejected_updates_at_most_once_per_ping_interval() {
     let [durable, refused] = [true, false].map(|durable| hocuspocus().sync_status(durable).unwrap());
     let (asked, full) = (hocuspocus().sync_step_1(&[0]), || ApiError::document_too_large(10, 11));
     let mut harness = opened(hocuspocus(), false);

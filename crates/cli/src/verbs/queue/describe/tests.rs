@@ -199,7 +199,7 @@ fn queue_stats_print_as_an_object_in_json_output() {
 }
 
 #[test]
-fn age_is_formatted_in_its_largest_units() {
+fn age_is_formatted_with_at_most_its_two_largest_units() {
     let ages = [(0, "0ms"), (999, "999ms"), (1_999, "1s"), (59_999, "59s"), (60_000, "1m 00s"), (3_599_999, "59m 59s")];
     for (ms, text) in ages {
         assert_eq!(age(ms), text);

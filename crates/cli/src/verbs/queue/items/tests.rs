@@ -63,7 +63,7 @@ DELIVERY  SEND TIME             SENDER  PRIORITY  GROUP  HEADERS        BODY
 }
 
 #[test]
-fn a_body_of_the_largest_size_is_printed_in_full() {
+fn item_body_of_maximum_size_is_printed_in_full() {
     let body = "a".repeat(MAX_ITEM_BYTES);
     let large = v1::Delivery { body: body.clone().into(), ..delivery() };
     assert!(deliveries(Output::Table, &[large]).expect("text").ends_with(&format!("  {body}\n")));

@@ -21,7 +21,7 @@ fn batch(items: std::ops::Range<u64>) -> Vec<v1::Delivery> {
 }
 
 #[tokio::test]
-async fn tail_acknowledges_printed_items_and_stops_at_max() {
+async fn tail_acknowledges_printed_items_and_stops_after_max_items() {
     let mut batches = VecDeque::from([batch(1..3), batch(3..3), batch(3..4), batch(4..5)]);
     let (mut asked, mut acked) = (Vec::new(), Vec::new());
     let next = async |left| {
@@ -47,7 +47,7 @@ fn deliveries_are_extracted_from_stream_elements() {
 }
 
 #[test]
-fn tail_receive_size_is_capped_by_remaining_count_and_window() {
+fn tail_requests_no_more_items_than_the_max_and_window_flags_allow() {
     let asked = |flags: &str, left| receive_request(&given(flags), left).expect("a request").max_items;
     assert_eq!(
         [asked("", 3), asked("", 65), asked("--window 9", 10), asked("--window 1000", u64::MAX)],

@@ -67,7 +67,7 @@ fn listing_shows_values_unless_only_keys_were_read() {
 }
 
 #[test]
-fn write_result_shows_the_previous_entry_only_if_it_was_asked_for() {
+fn write_output_shows_the_previous_entry_only_with_the_previous_flag() {
     let flags = |previous| EntryWriteArgs {
         if_revision: None,
         if_absent: false,
@@ -90,7 +90,7 @@ fn write_result_shows_the_previous_entry_only_if_it_was_asked_for() {
 }
 
 #[test]
-fn each_size_is_shown_above_its_limit() {
+fn limits_table_prints_each_current_size_in_the_row_before_its_limit() {
     let limits = Some(v1::StateLimits { max_entries: 10, ..Default::default() });
     let described = v1::DescribeStateResponse { entry_count: 2, limits, ..Default::default() };
     let table = size_and_limits(Output::Table, &described).expect("a table");

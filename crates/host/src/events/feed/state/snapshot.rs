@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn store_snapshot_is_released_only_after_the_idle_limit_since_the_last_read() {
+    async fn store_snapshot_is_released_after_the_idle_limit_and_each_read_restarts_the_timer() {
         let start = Instant::now();
         let held = Arc::new(Mutex::new(Some((Arc::new(MemoryEngine::default()).snapshot(), start + IDLE_LIMIT))));
         let read_later = async {

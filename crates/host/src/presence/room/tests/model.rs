@@ -142,7 +142,7 @@ impl Watcher {
 
 proptest! {
     #[test]
-    fn leases_expire_names_stay_unique_and_watchers_converge(
+    fn random_presence_operations_keep_names_unique_expire_leases_and_keep_watchers_in_sync(
         acts in prop::collection::vec(act(), 1..80),
     ) {
         let mut room = RoomPresence::default();

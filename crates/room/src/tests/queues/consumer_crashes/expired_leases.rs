@@ -40,7 +40,7 @@ fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
 }
 
 #[test]
-fn leases_that_expire_within_half_a_lease_count_as_one_crash() {
+fn leases_expiring_within_half_the_lease_duration_count_as_one_consumer_crash() {
     for (apart, expected) in [(15_000, vec![]), (15_001, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         receive_one_by_unary_call(&mut shard);
@@ -56,7 +56,7 @@ fn leases_that_expire_within_half_a_lease_count_as_one_crash() {
 }
 
 #[test]
-fn extended_leases_that_expire_25_seconds_apart_count_as_one_crash() {
+fn leases_extended_to_ten_minutes_that_expire_25_seconds_apart_count_as_one_crash() {
     let mut shard = sent(attempts(1), 2);
     shard.lease(2);
     shard.run(extend(&[(1, 1)], 600_000));
@@ -71,7 +71,7 @@ fn extended_leases_that_expire_25_seconds_apart_count_as_one_crash() {
 }
 
 #[test]
-fn shortened_leases_count_as_one_crash_only_if_they_expire_within_half_the_new_duration() {
+fn shortened_leases_must_expire_within_half_their_new_duration_to_count_as_one_crash() {
     for (apart, expected) in [(2_500, vec![]), (2_501, vec![1, 2])] {
         let mut shard = sent(attempts(1), 2);
         shard.lease(2);
@@ -89,7 +89,7 @@ fn shortened_leases_count_as_one_crash_only_if_they_expire_within_half_the_new_d
 }
 
 #[test]
-fn expired_short_lease_is_not_treated_as_a_crash_while_the_consumer_holds_long_leases() {
+fn expiry_of_one_short_lease_among_long_leases_is_not_treated_as_a_consumer_crash() {
     let mut shard = sent(attempts(9), 5);
     for item in 1..=5 {
         assert_eq!(receive_one_with_lease_duration(&mut shard, 5_000), [(item, 1)]);
@@ -102,7 +102,7 @@ fn expired_short_lease_is_not_treated_as_a_crash_while_the_consumer_holds_long_l
 }
 
 #[test]
-fn expired_short_lease_of_a_redelivered_item_is_not_treated_as_a_crash() {
+fn expired_short_lease_on_a_second_attempt_does_not_mark_the_item_as_a_crash_suspect() {
     let mut shard = sent(attempts(9), 3);
     shard.lease(3);
     shard.run(nack(&[(1, 1), (2, 1), (3, 1)], None));
@@ -118,7 +118,7 @@ fn expired_short_lease_of_a_redelivered_item_is_not_treated_as_a_crash() {
 }
 
 #[test]
-fn expired_long_lease_counts_as_attempt_while_the_consumer_holds_short_leases() {
+fn long_lease_that_expires_just_before_a_short_lease_counts_as_a_delivery_attempt() {
     let mut shard = sent(attempts(1), 2);
     assert_eq!(receive_one_with_lease_duration(&mut shard, HOUR_MS), [(1, 1)]);
     shard.wait(HOUR_MS - 1_000);
@@ -130,7 +130,7 @@ fn expired_long_lease_counts_as_attempt_while_the_consumer_holds_short_leases() 
 }
 
 #[test]
-fn crash_is_recognised_after_the_worker_restarted_and_lost_another_lease() {
+fn expiry_of_an_unrelated_lease_does_not_hide_an_earlier_consumer_crash() {
     let mut shard = sent(attempts(1), 4);
     assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 1)]);
     shard.wait(10_000);
@@ -149,7 +149,7 @@ fn crash_is_recognised_after_the_worker_restarted_and_lost_another_lease() {
 }
 
 #[test]
-fn two_crashes_of_a_worker_with_threads_make_no_dead_letters() {
+fn two_crashes_of_a_multithreaded_worker_dead_letter_no_item() {
     let mut shard = shard_with_expired_leases_of_one_worker(attempts(2), 3);
     assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 2)]);
     assert_eq!(receive_one_by_unary_call(&mut shard), [], "one item at a time");
@@ -160,7 +160,7 @@ fn two_crashes_of_a_worker_with_threads_make_no_dead_letters() {
 }
 
 #[test]
-fn item_that_crashes_a_worker_with_threads_is_the_only_dead_letter() {
+fn only_the_item_that_crashes_a_multithreaded_worker_is_dead_lettered() {
     let mut shard = sent(attempts(2), 5);
     let (mut done, mut crashes) = (Vec::new(), 0);
     for _ in 0..9 {
@@ -182,7 +182,7 @@ fn item_that_crashes_a_worker_with_threads_is_the_only_dead_letter() {
 }
 
 #[test]
-fn receive_calls_of_one_consumer_hold_one_crash_suspect_item_at_a_time() {
+fn unary_receives_of_one_consumer_get_items_suspected_of_a_crash_one_at_a_time() {
     let mut shard = shard_with_expired_leases_of_one_worker(attempts(1), 3);
     shard.run(send(&["new"]));
     assert_eq!(receive_one_by_unary_call(&mut shard), [(1, 2)]);
@@ -196,7 +196,7 @@ fn receive_calls_of_one_consumer_hold_one_crash_suspect_item_at_a_time() {
 }
 
 #[test]
-fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
+fn second_consumer_crash_dead_letters_only_the_item_suspected_from_the_first_crash() {
     // Run the test twice: once the host reports the consumer's crash, and once it does not. The queue notices an
     // unreported crash only when the leases expire after 30 seconds. Item 2 is delayed for less than 30 seconds after
     // the first crash, so in the unreported case item 2 is ready again.
@@ -216,7 +216,7 @@ fn second_crash_is_blamed_on_the_suspect_item_not_on_other_leased_items() {
 }
 
 #[test]
-fn leases_of_one_receive_call_count_as_one_crash_even_if_some_were_extended() {
+fn leases_received_together_and_extended_separately_expire_as_one_consumer_crash() {
     let mut shard = sent(attempts(1), 3);
     shard.lease(3);
     for item in [1, 2] {
@@ -244,7 +244,7 @@ fn every_expired_lease_counts_as_an_attempt_at_feature_level_1() {
 }
 
 #[test]
-fn leases_taken_at_feature_level_1_count_as_attempts_after_an_upgrade() {
+fn expiry_of_a_lease_taken_before_an_upgrade_counts_as_a_delivery_attempt() {
     let mut shard = sent(attempts(1), 3);
     shard.level = FeatureLevel::FIRST;
     streamed(&mut shard, "w", 2);
