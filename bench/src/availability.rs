@@ -112,7 +112,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Dur
         writer.end().await?;
     }
     bench.cluster.start_host(victim)?;
-    bench.all_caught_up().await?;
+    bench.wait_until_hosts_caught_up().await?;
     Ok(pauses)
 }
 

@@ -10,7 +10,7 @@ use conclave_workload::patience::eventually;
 use tokio::time::Instant;
 
 use crate::availability::all_hosts_caught_up;
-use crate::host_status::{Counters, HostStatus};
+use crate::host_status::{Counters, HostStatusClient};
 use crate::load::Tally;
 use crate::probe::{Probe, Used};
 
@@ -34,7 +34,7 @@ pub struct Span {
 
 impl Span {
     /// Returns the measurement period of a round that starts now. The period begins when the warm-up ends.
-    pub fn after_warm_up() -> Result<Span> {
+    pub fn starting_after_warm_up() -> Result<Span> {
         let from = Instant::now() + WARM_UP;
         Ok(Span { from, until: from + round()? })
     }
@@ -45,11 +45,11 @@ impl Span {
 }
 
 fn round() -> Result<Duration> {
-    Ok(length_from_env()?.unwrap_or(ROUND))
+    Ok(measurement_duration_from_env()?.unwrap_or(ROUND))
 }
 
 /// Returns the measurement length from `CONCLAVE_BENCH_SECONDS`, if it is set.
-pub fn length_from_env() -> Result<Option<Duration>> {
+pub fn measurement_duration_from_env() -> Result<Option<Duration>> {
     let Ok(seconds) = std::env::var("CONCLAVE_BENCH_SECONDS") else { return Ok(None) };
     Ok(Some(Duration::from_secs(seconds.parse().context("CONCLAVE_BENCH_SECONDS is not whole seconds")?)))
 }
@@ -57,7 +57,7 @@ pub fn length_from_env() -> Result<Option<Duration>> {
 /// A running cluster.
 pub struct Bench {
     pub cluster: Cluster,
-    hosts: Vec<HostStatus>,
+    hosts: Vec<HostStatusClient>,
     token: String,
 }
 
@@ -73,7 +73,7 @@ impl Bench {
 
     async fn on(cluster: Cluster) -> Result<Bench> {
         let token = cluster.token(PARTICIPANT).await?;
-        let hosts = (0..HOSTS).map(|host| HostStatus::of(cluster.host_address(host))).collect::<Result<_>>()?;
+        let hosts = (0..HOSTS).map(|host| HostStatusClient::of(cluster.host_address(host))).collect::<Result<_>>()?;
         let bench = Bench { cluster, hosts, token };
         bench.wait_for_shard_leaders().await?;
         Ok(bench)
@@ -102,7 +102,7 @@ impl Bench {
 
     /// Waits until every shard has a leader and all hosts have applied the same index. Requires that no client is
     /// writing.
-    pub async fn all_caught_up(&self) -> Result<()> {
+    pub async fn wait_until_hosts_caught_up(&self) -> Result<()> {
         eventually("hosts that are level", || async {
             let read = self.read_host_counters().await?;
             let led = read.iter().map(|host| host.leading).sum();

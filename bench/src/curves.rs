@@ -72,7 +72,7 @@ async fn listeners(bench: &Bench) -> Result<(Vec<Row>, Plot)> {
         for count in LISTENERS {
             let (round, _) = fan_out::round(bench, &format!("{}-of-{count}", lane.room()), lane, count).await?;
             let config = format!("listeners={count}");
-            let cpu_us = round.cpu_us();
+            let cpu_us = round.cpu_us_per_operation();
             let detail = format!("{cpu_us:.2} µs of all processes a delivery; {}", round.conditions());
             rows.push(Row::new(lane.work(), &config, round.rate(), "deliver/s").detail(detail));
             plot.add(lane.resource(), count as f64, cpu_us);
@@ -85,7 +85,7 @@ async fn listeners(bench: &Bench) -> Result<(Vec<Row>, Plot)> {
 async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let session = bench.sessions("shelf", 1).await?.pop().context("a session")?;
     let update = edit(&mut Replica::new(YjsClient(1)), &[Patch(0, 0, "a line of text. ".repeat(DOCUMENT_BYTES / 16))])?;
-    let mut held = IdleCost::new(bench, "documents", "Documents of 10 KiB, open and idle");
+    let mut held = IdleUsagePlots::new(bench, "documents", "Documents of 10 KiB, open and idle");
     let (mut made, mut open) = (0, Vec::new());
     for count in DOCUMENTS {
         let names = (made..count).map(|index| format!("rooms/shelf/documents/book-{index}"));
@@ -109,7 +109,7 @@ async fn documents(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
 /// Measures the cost of idle rooms, each with one queue that holds one item.
 async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     let client = Arc::new(bench.cluster.client_with_room("bench", "first").await?);
-    let mut held = IdleCost::new(bench, "rooms", "Rooms with an item each, idle");
+    let mut held = IdleUsagePlots::new(bench, "rooms", "Rooms with an item each, idle");
     let mut made = 0;
     for count in ROOMS {
         let make = |index: usize| {
@@ -128,7 +128,7 @@ async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
 }
 
 /// Memory and CPU use of an idle cluster as the number of rooms or documents grows.
-struct IdleCost<'a> {
+struct IdleUsagePlots<'a> {
     bench: &'a Bench,
     what: &'static str,
     work: String,
@@ -137,11 +137,11 @@ struct IdleCost<'a> {
     rows: Vec<Row>,
 }
 
-impl<'a> IdleCost<'a> {
-    fn new(bench: &'a Bench, what: &'static str, work: &str) -> IdleCost<'a> {
+impl<'a> IdleUsagePlots<'a> {
+    fn new(bench: &'a Bench, what: &'static str, work: &str) -> IdleUsagePlots<'a> {
         let plot = |figure: &str, unit: &str| Plot::new(&format!("{figure}-over-{what}"), work, what, unit);
         let (memory, processor) = (plot("memory", "MiB resident"), plot("processor", "% of a core"));
-        IdleCost { bench, what, work: work.to_owned(), memory, processor, rows: Vec::new() }
+        IdleUsagePlots { bench, what, work: work.to_owned(), memory, processor, rows: Vec::new() }
     }
 
     async fn look(&mut self, count: usize) -> Result<()> {

@@ -54,7 +54,10 @@ pub async fn paper(bench: &Bench) -> Result<Vec<Row>> {
     for readers in [0, 1] {
         let mut rounds = Vec::with_capacity(ROUNDS);
         for index in 0..ROUNDS {
-            rounds.push(paper_round(bench, &format!("paper-{readers}-{index}"), readers, updates.clone()).await?);
+            rounds.push(
+                measure_trace_replay_round(bench, &format!("paper-{readers}-{index}"), readers, updates.clone())
+                    .await?,
+            );
         }
         let round = median(rounds);
         let config = format!("in flight={IN_FLIGHT},readers={readers}");
@@ -67,7 +70,12 @@ pub async fn paper(bench: &Bench) -> Result<Vec<Row>> {
 }
 
 /// Replays the trace once in `room`, recording the latency of each push.
-pub async fn paper_round(bench: &Bench, room: &str, readers: usize, updates: Arc<Vec<Bytes>>) -> Result<Round> {
+pub async fn measure_trace_replay_round(
+    bench: &Bench,
+    room: &str,
+    readers: usize,
+    updates: Arc<Vec<Bytes>>,
+) -> Result<Round> {
     let mut sessions = bench.sessions(room, readers + 1).await?;
     let author = sessions.pop().context("a session")?;
     let document = format!("rooms/{room}/documents/paper");
@@ -141,7 +149,7 @@ async fn count(mut subscription: Subscription, wanted: usize) -> Result<()> {
 pub async fn echo(bench: &Bench) -> Result<Vec<Row>> {
     let mut rounds = Vec::with_capacity(ROUNDS);
     for index in 0..ROUNDS {
-        rounds.push(echo_round(bench, &format!("echo-{index}")).await?);
+        rounds.push(measure_update_latency_round(bench, &format!("echo-{index}")).await?);
     }
     rounds.sort_by_key(|round| round.latency_us.value_at_quantile(0.5));
     let round = rounds.swap_remove(ROUNDS / 2);
@@ -160,13 +168,13 @@ pub async fn echo(bench: &Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-async fn echo_round(bench: &Bench, room: &str) -> Result<Round> {
+async fn measure_update_latency_round(bench: &Bench, room: &str) -> Result<Round> {
     let mut sessions = bench.sessions(room, 2).await?;
     let (author, reader) = (sessions.pop().context("a session")?, sessions.pop().context("a session")?);
     let document = format!("rooms/{room}/documents/notes");
     let leader = bench.cluster.leader_of(room).await?;
     let subscription = reader.subscribe(Subscribe { resource: document.clone(), ..Default::default() }).await?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let (due, dues) = mpsc::channel(4_096);
     let hearing = tokio::spawn(hear(subscription, dues, tally.clone()));
     let until = tally.span.until;

@@ -93,7 +93,7 @@ pub async fn round(bench: &Bench, room: &str, lane: Lane, listeners: usize) -> R
         let subscription = session.subscribe(Subscribe { resource: resource.clone(), ..Default::default() }).await?;
         listening.push(tokio::spawn(listen(subscription, tally.clone())));
     }
-    tally.span = Span::after_warm_up()?;
+    tally.span = Span::starting_after_warm_up()?;
     let sending = tokio::spawn(send(sender, format!("rooms/{room}"), lane, tally.clone()));
     let used = bench.watch(&tally, leader).await?;
     let sent = sending.await??;

@@ -12,7 +12,7 @@ use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 
 /// Client for one host's admin service.
-pub struct HostStatus {
+pub struct HostStatusClient {
     channel: Channel,
     proof: MetadataValue<Ascii>,
 }
@@ -49,12 +49,12 @@ pub struct Family {
     pub table_bytes: u64,
 }
 
-impl HostStatus {
+impl HostStatusClient {
     /// `address` is `host:port`.
-    pub fn of(address: &str) -> Result<HostStatus> {
+    pub fn of(address: &str) -> Result<HostStatusClient> {
         let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
         let channel = Endpoint::from_shared(format!("http://{address}"))?.connect_lazy();
-        Ok(HostStatus { channel, proof: proof::metadata_value(&token) })
+        Ok(HostStatusClient { channel, proof: proof::token_proof_header_value(&token) })
     }
 
     pub async fn read(&self) -> Result<Counters> {

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::bench::{Bench, SHARDS};
 use crate::report::{Row, Target};
-use crate::usage::{MachineUsage, Usage, resident_mib};
+use crate::usage::{MachineCpuUsage, Usage, resident_mib};
 
 const WORK: &str = "idle";
 /// Time to wait for the new cluster's initial elections to finish.
@@ -19,11 +19,11 @@ const RESIDENT_MIB: f64 = 200.0;
 pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     tokio::time::sleep(SETTLE).await;
     let processes = bench.processes(None)?;
-    let (usage, machine, begun) = (Usage::read(&processes)?, MachineUsage::read()?, Instant::now());
+    let (usage, machine, begun) = (Usage::read(&processes)?, MachineCpuUsage::read()?, Instant::now());
     tokio::time::sleep(WATCHED).await;
     let used = usage.since()?;
     let seconds = begun.elapsed().as_secs_f64();
-    let others = machine.share_of_others(used.iter().map(|(_, seconds)| seconds).sum())?;
+    let others = machine.cpu_share_of_unrelated_processes(used.iter().map(|(_, seconds)| seconds).sum())?;
     let config = format!("shards={SHARDS}");
     let detail = format!("others took {:.0}% of the machine", others * 100.0);
     let mut rows = Vec::new();

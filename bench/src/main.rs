@@ -58,7 +58,7 @@ CONCLAVE_BENCH_SECONDS sets the length of a measured round (default 10), in `sus
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_else(|| "all".to_owned());
-    match stop::unless_stopped(run(&what)).await {
+    match stop::run_unless_interrupted(run(&what)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -49,7 +49,7 @@ pub async fn row(bench: &Bench, rate: u32) -> Result<Row> {
 async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     let sessions: Vec<_> = bench.sessions(room, SESSIONS).await?.into_iter().map(Arc::new).collect();
     let leader = bench.cluster.leader_of(room).await?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let (dues, replies): (Vec<_>, Vec<_>) = sessions.iter().map(|_| mpsc::channel(MAX_BEHIND)).unzip();
     let tasks: Vec<_> = replies.into_iter().map(|replies| tokio::spawn(collect(replies, tally.clone()))).collect();
     let (request, until) = (request(room, "items", 1), tally.span.until);
@@ -83,7 +83,7 @@ fn pace(
         if due >= until {
             return Ok(());
         }
-        sleep_coarsely_until(due);
+        sleep_until_with_minimum_duration(due);
         let session = sent as usize % sessions.len();
         let reply = sessions[session].send_items(request.clone());
         dues[session].try_send((due, reply)).map_err(|_| anyhow::anyhow!("the cluster does not keep up"))?;
@@ -101,7 +101,7 @@ async fn collect(mut replies: mpsc::Receiver<Due>, mut tally: Tally) -> Result<T
 
 /// Sleeps until `due`, but never for less than `SHORTEST_WAIT`, so it may wake late. Does not sleep at all if `due` has
 /// passed.
-pub fn sleep_coarsely_until(due: Instant) {
+pub fn sleep_until_with_minimum_duration(due: Instant) {
     let early = due.saturating_duration_since(Instant::now());
     if !early.is_zero() {
         wait_until(Instant::now() + early.max(SHORTEST_WAIT));

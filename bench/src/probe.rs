@@ -1,21 +1,21 @@
 //! Measures resource usage during a round: CPU time and bytes written per process, storage counters, and CPU use by
 //! unrelated processes.
 //!
-//! Systems other than Conclave have no [`HostStatus`]. For these systems the list of hosts is empty, and only kernel
+//! Systems other than Conclave have no [`HostStatusClient`]. For these systems the list of hosts is empty, and only kernel
 //! counters are read.
 
 use anyhow::Result;
 use hdrhistogram::Histogram;
 use tokio::time::{Instant, sleep_until};
 
-use crate::host_status::{Counters, HostStatus, sum};
+use crate::host_status::{Counters, HostStatusClient, sum};
 use crate::load::Tally;
 use crate::report::{Row, Target};
-use crate::usage::{MachineUsage, Usage, Written, disk_flushes};
+use crate::usage::{MachineCpuUsage, Usage, Written, machine_disk_flush_count};
 
 /// Readings at the beginning of a round.
 pub struct Probe<'a> {
-    hosts: &'a [HostStatus],
+    hosts: &'a [HostStatusClient],
     leader: usize,
     tally: &'a Tally,
     operations: u64,
@@ -23,7 +23,7 @@ pub struct Probe<'a> {
     usage: Usage,
     written: Written,
     flushes: Option<u64>,
-    machine: MachineUsage,
+    machine: MachineCpuUsage,
     counters: Vec<Counters>,
 }
 
@@ -54,14 +54,14 @@ pub struct Round {
 
 impl<'a> Probe<'a> {
     pub async fn begin(
-        hosts: &'a [HostStatus],
+        hosts: &'a [HostStatusClient],
         processes: Vec<(String, u32)>,
         leader: usize,
         tally: &'a Tally,
     ) -> Result<Probe<'a>> {
         let counters = read(hosts).await?;
-        let (written, flushes) = (Written::read(&processes)?, disk_flushes()?);
-        let (usage, machine) = (Usage::read(&processes)?, MachineUsage::read()?);
+        let (written, flushes) = (Written::read(&processes)?, machine_disk_flush_count()?);
+        let (usage, machine) = (Usage::read(&processes)?, MachineCpuUsage::read()?);
         Ok(Probe {
             hosts,
             leader,
@@ -78,7 +78,7 @@ impl<'a> Probe<'a> {
 
     /// Waits for the round to end and returns its resource usage.
     pub async fn usage_during_round(
-        hosts: &'a [HostStatus],
+        hosts: &'a [HostStatusClient],
         processes: Vec<(String, u32)>,
         leader: usize,
         tally: &'a Tally,
@@ -94,9 +94,9 @@ impl<'a> Probe<'a> {
         let operations = self.tally.completed_by_all_sessions() - self.operations;
         let cpu = self.usage.since()?;
         let own: f64 = cpu.iter().map(|(_, seconds)| seconds).sum();
-        let others = self.machine.share_of_others(own)?;
+        let others = self.machine.cpu_share_of_unrelated_processes(own)?;
         let written = self.written.since()?;
-        let flushes = disk_flushes()?.zip(self.flushes).map(|(now, before)| now - before);
+        let flushes = machine_disk_flush_count()?.zip(self.flushes).map(|(now, before)| now - before);
         let now = read(self.hosts).await?;
         let grown: Vec<Counters> = now.iter().zip(&self.counters).map(|(now, before)| now.since(before)).collect();
         let leader = grown.get(self.leader).cloned().unwrap_or_default();
@@ -104,7 +104,7 @@ impl<'a> Probe<'a> {
     }
 }
 
-async fn read(hosts: &[HostStatus]) -> Result<Vec<Counters>> {
+async fn read(hosts: &[HostStatusClient]) -> Result<Vec<Counters>> {
     let mut counters = Vec::with_capacity(hosts.len());
     for host in hosts {
         counters.push(host.read().await?);
@@ -130,23 +130,23 @@ impl Round {
 
     /// Builds rows with the CPU and storage cost per operation.
     pub fn costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
-        let mut rows = self.processor_costs(work, config, budget);
-        rows.extend(self.store_costs(work, config, budget));
+        let mut rows = self.cpu_cost_rows(work, config, budget);
+        rows.extend(self.storage_cost_rows(work, config, budget));
         rows
     }
 
     /// Returns the CPU time of all processes per operation, in microseconds.
-    pub fn cpu_us(&self) -> f64 {
-        self.per_operation(self.used.cpu.iter().map(|(_, seconds)| seconds * 1e6).sum())
+    pub fn cpu_us_per_operation(&self) -> f64 {
+        self.divide_by_operation_count(self.used.cpu.iter().map(|(_, seconds)| seconds * 1e6).sum())
     }
 
-    fn per_operation(&self, value: f64) -> f64 {
+    fn divide_by_operation_count(&self, value: f64) -> f64 {
         value / self.used.operations.max(1) as f64
     }
 
     /// Builds rows with the CPU time per operation.
-    pub fn processor_costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
-        let per_operation = |value| self.per_operation(value);
+    pub fn cpu_cost_rows(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
+        let per_operation = |value| self.divide_by_operation_count(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let mut rows = Vec::new();
         let mut total = 0.0;
@@ -163,8 +163,8 @@ impl Round {
 
     /// Builds result rows with the bytes written and the disk flushes per operation. The numbers come from the kernel,
     /// so they are also available for systems other than Conclave.
-    pub fn disk_costs(&self, work: &str, config: &str) -> Vec<Row> {
-        let per_operation = |value: u64| self.per_operation(value as f64);
+    pub fn disk_cost_rows(&self, work: &str, config: &str) -> Vec<Row> {
+        let per_operation = |value: u64| self.divide_by_operation_count(value as f64);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let servers = || self.used.written.iter().filter(|(process, _)| process != "generator");
         let all: u64 = servers().map(|(_, bytes)| bytes).sum();
@@ -178,8 +178,8 @@ impl Round {
     }
 
     /// Builds rows with the storage cost per operation, from the hosts' own counters.
-    pub fn store_costs(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
-        let per_operation = |value| self.per_operation(value);
+    pub fn storage_cost_rows(&self, work: &str, config: &str, budget: &Budget) -> Vec<Row> {
+        let per_operation = |value| self.divide_by_operation_count(value);
         let row = |what: &str, value: f64, unit: &str| Row::new(&format!("{work}: {what}"), config, value, unit);
         let mut rows = Vec::new();
         let (leader, all) = (&self.used.leader, &self.used.all_hosts);

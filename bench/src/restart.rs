@@ -33,7 +33,7 @@ pub async fn run(bench: &mut Bench) -> Result<Vec<Row>> {
     for room in filling {
         room.await??;
     }
-    bench.all_caught_up().await?;
+    bench.wait_until_hosts_caught_up().await?;
     let config = format!("state=1GiB,shards={SHARDS}");
     let mut rows = Vec::new();
     for (how, kill) in [("stopped", false), ("killed", true)] {
@@ -89,7 +89,7 @@ async fn restart(bench: &mut Bench, kill: bool) -> Result<Duration> {
     }
     let begun = Instant::now();
     bench.cluster.start_host(victim)?;
-    tokio::time::timeout(READY_WITHIN, bench.all_caught_up())
+    tokio::time::timeout(READY_WITHIN, bench.wait_until_hosts_caught_up())
         .await
         .context("the host does not come back in time")??;
     Ok(begun.elapsed())

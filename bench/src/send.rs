@@ -64,7 +64,7 @@ async fn rounds(bench: &Bench, room: &str, sessions: usize, window: usize) -> Re
 pub async fn round(bench: &Bench, room: &str, sessions: usize, window: usize, payload: Payload) -> Result<Round> {
     let sessions = bench.sessions(room, sessions).await?;
     let leader = bench.cluster.leader_of(room).await?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let send = |session| tokio::spawn(send(Items::new(session, room, QUEUE, payload), window, tally.clone()));
     let tasks: Vec<_> = sessions.into_iter().map(send).collect();
     let used = bench.watch(&tally, leader).await?;

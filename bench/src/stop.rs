@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Awaits the future `run`. If SIGINT or SIGTERM arrives first, drops the future and returns an error.
-pub async fn unless_stopped(run: impl Future<Output = Result<()>>) -> Result<()> {
+pub async fn run_unless_interrupted(run: impl Future<Output = Result<()>>) -> Result<()> {
     let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     tokio::select! {
         ended = run => return ended,

@@ -43,7 +43,7 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
         let rows: Vec<Row> = serde_json::from_slice(&text).with_context(|| format!("{name} has other rows"))?;
         let Some(first) = rows.first() else { continue };
         write!(page, "\n## {title}\n\n{}, commit {} ([rows]({name})).\n\n", first.machine, first.commit)?;
-        let plots: Vec<_> = names.iter().filter(|name| is_plot_of(name, run)).collect();
+        let plots: Vec<_> = names.iter().filter(|name| is_summary_plot_of_benchmark(name, run)).collect();
         for plot in &plots {
             writeln!(page, "![{}]({plot})", plot.trim_end_matches(".svg").replace('-', " "))?;
         }
@@ -59,7 +59,7 @@ pub fn write(folder: &Path) -> Result<PathBuf> {
 
 /// True if the file `name` is a plot that the summary shows for the benchmark `run`. False for the plot of an
 /// individual sustained workload.
-fn is_plot_of(name: &str, run: &str) -> bool {
+fn is_summary_plot_of_benchmark(name: &str, run: &str) -> bool {
     match run {
         "curves" => name.ends_with(".svg") && !name.starts_with("sustained"),
         "sustained" => name == "sustained-latency.svg",

@@ -25,9 +25,9 @@ use tokio::time::timeout;
 
 pub use cluster::{Consumed, Consumers, Rooms, Sender};
 
-use crate::bench::{Bench, length_from_env};
+use crate::bench::{Bench, measurement_duration_from_env};
 use crate::host_status::{Counters, elections};
-use crate::usage::{BackgroundLoad, MachineUsage};
+use crate::usage::{MachineCpuUsage, UnrelatedCpuMeter};
 use crate::{RESULTS, report};
 use phase::{Interval, Pace, Phase, Plan};
 use rows::Measured;
@@ -61,7 +61,7 @@ pub struct PhaseResult {
 #[expect(clippy::print_stdout, reason = "a run of an hour shows its progress")]
 pub async fn run(arguments: &[String]) -> Result<()> {
     let options = Options::parse(arguments)?;
-    let set = length_from_env()?;
+    let set = measurement_duration_from_env()?;
     let works: Vec<Work> = options.only.map_or_else(|| Work::all().collect(), |work| vec![work]);
     let mut measured = Vec::new();
     let mut failed = Vec::new();
@@ -125,19 +125,19 @@ impl Load<'_> {
     ) -> Result<(PhaseResult, Vec<Sender>)> {
         let batch = self.work.batch();
         let before = self.status().await?;
-        let others = BackgroundLoad::begin(&self.bench.processes(None)?)?;
+        let others = UnrelatedCpuMeter::begin(&self.bench.processes(None)?)?;
         self.watcher.reset();
         if let Some(consumers) = self.consumers {
             consumers.take();
         }
         let mut sent = 0;
-        let mut machine = MachineUsage::read()?;
+        let mut machine = MachineCpuUsage::read()?;
         let mut most_stolen = 0.0_f64;
         let watch = |interval: &Interval| {
             let readings = self.watcher.readings();
             let earlier = machine;
-            machine = MachineUsage::read().unwrap_or(earlier);
-            let stolen = machine.stolen_since(&earlier);
+            machine = MachineCpuUsage::read().unwrap_or(earlier);
+            let stolen = machine.cpu_steal_share_since(&earlier);
             // Ignore the steal time of a final interval that is shorter than a second. The kernel counts CPU time in 10
             // ms ticks, which is too imprecise for so short an interval.
             if interval.seconds >= 1.0 {
@@ -145,7 +145,8 @@ impl Load<'_> {
             }
             print(interval, pace, readings.last.free_disk_bytes, stolen);
             sent += interval.calls.acknowledged * batch.bytes();
-            self.reason_to_end(&readings, sent, backlog).map_or(ControlFlow::Continue(()), ControlFlow::Break)
+            self.reason_to_end_phase_early(&readings, sent, backlog)
+                .map_or(ControlFlow::Continue(()), ControlFlow::Break)
         };
         let (phase, clients) = phase::run(clients, Plan { batch, length, pace }, watch).await?;
         let readings = self.watcher.readings();
@@ -163,7 +164,7 @@ impl Load<'_> {
         Ok((loaded, clients))
     }
 
-    fn reason_to_end(&self, readings: &Readings, sent: u64, backlog: u64) -> Option<String> {
+    fn reason_to_end_phase_early(&self, readings: &Readings, sent: u64, backlog: u64) -> Option<String> {
         if readings.last.free_disk_bytes < LEAST_FREE_BYTES {
             return Some(format!("less than {} GiB of disk are free", LEAST_FREE_BYTES >> 30));
         }

@@ -75,7 +75,7 @@ fn written_bytes(pid: u32) -> Result<u64> {
 
 /// Returns the number of flush requests that the machine's physical disks have completed, for all processes. Every
 /// fsync ends in such a flush. Returns `None` if the kernel does not count them.
-pub fn disk_flushes() -> Result<Option<u64>> {
+pub fn machine_disk_flush_count() -> Result<Option<u64>> {
     let disks = fs::read_to_string("/proc/diskstats")?;
     let is_real = |name: &str| Path::new(&format!("/sys/block/{name}/device")).exists();
     let flushes = |line: &str| {
@@ -87,15 +87,15 @@ pub fn disk_flushes() -> Result<Option<u64>> {
 
 /// Processor time of the whole machine, to be compared with a later reading.
 #[derive(Debug, Clone, Copy)]
-pub struct MachineUsage {
+pub struct MachineCpuUsage {
     busy_seconds: f64,
     /// Steal time: the part of `busy_seconds` in which the hypervisor ran other virtual machines.
     stolen_seconds: f64,
     all_seconds: f64,
 }
 
-impl MachineUsage {
-    pub fn read() -> Result<MachineUsage> {
+impl MachineCpuUsage {
+    pub fn read() -> Result<MachineCpuUsage> {
         let stat = fs::read_to_string("/proc/stat")?;
         let cpu = stat.lines().find_map(|line| line.strip_prefix("cpu ")).context("no line of all processors")?;
         // The fields of the `cpu` line are user, nice, system, idle, iowait, irq, softirq and steal. The two guest
@@ -104,18 +104,18 @@ impl MachineUsage {
         let all_seconds = ticks.iter().sum::<f64>() / TICKS_PER_SECOND;
         let unused_seconds = (ticks[3] + ticks[4]) / TICKS_PER_SECOND;
         let stolen_seconds = ticks[7] / TICKS_PER_SECOND;
-        Ok(MachineUsage { busy_seconds: all_seconds - unused_seconds, stolen_seconds, all_seconds })
+        Ok(MachineCpuUsage { busy_seconds: all_seconds - unused_seconds, stolen_seconds, all_seconds })
     }
 
     /// Returns the share of CPU time, from 0 to 1, that the hypervisor gave to other virtual machines since the reading
     /// `earlier`.
-    pub fn stolen_since(&self, earlier: &MachineUsage) -> f64 {
+    pub fn cpu_steal_share_since(&self, earlier: &MachineCpuUsage) -> f64 {
         (self.stolen_seconds - earlier.stolen_seconds) / (self.all_seconds - earlier.all_seconds).max(f64::MIN_POSITIVE)
     }
 
     /// Returns the share of the machine's CPU that unrelated processes have used since this reading.
-    pub fn share_of_others(&self, measured_seconds: f64) -> Result<f64> {
-        let now = MachineUsage::read()?;
+    pub fn cpu_share_of_unrelated_processes(&self, measured_seconds: f64) -> Result<f64> {
+        let now = MachineCpuUsage::read()?;
         let others = now.busy_seconds - self.busy_seconds - measured_seconds;
         Ok((others / (now.all_seconds - self.all_seconds)).max(0.0))
     }
@@ -123,19 +123,19 @@ impl MachineUsage {
 
 /// Baseline readings for computing the CPU share of processes that are not part of the benchmark.
 #[derive(Debug, Clone)]
-pub struct BackgroundLoad {
+pub struct UnrelatedCpuMeter {
     measured: Usage,
-    machine: MachineUsage,
+    machine: MachineCpuUsage,
 }
 
-impl BackgroundLoad {
-    pub fn begin(measured: &[(String, u32)]) -> Result<BackgroundLoad> {
-        Ok(BackgroundLoad { measured: Usage::read(measured)?, machine: MachineUsage::read()? })
+impl UnrelatedCpuMeter {
+    pub fn begin(measured: &[(String, u32)]) -> Result<UnrelatedCpuMeter> {
+        Ok(UnrelatedCpuMeter { measured: Usage::read(measured)?, machine: MachineCpuUsage::read()? })
     }
 
-    /// Returns the CPU share of unrelated processes since [`BackgroundLoad::begin`], from 0 to 1.
+    /// Returns the CPU share of unrelated processes since [`UnrelatedCpuMeter::begin`], from 0 to 1.
     pub fn share(&self) -> Result<f64> {
-        self.machine.share_of_others(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
+        self.machine.cpu_share_of_unrelated_processes(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
     }
 }
 

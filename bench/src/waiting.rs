@@ -23,7 +23,7 @@ use crate::load::{Bodies, ITEM_BYTES, LONGEST_US, Payload, Progress, Tally, send
 use crate::ratio::{Ratios, median};
 use crate::receive::{BATCH, CONSUMERS, consume, fill};
 use crate::report::{Row, Target};
-use crate::usage::{MachineUsage, Usage};
+use crate::usage::{MachineCpuUsage, Usage};
 
 const RECEIVE: &str = "receive one item";
 const STATE: &str = "nine of ten acked, state on disk";
@@ -78,7 +78,8 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     let before = bench.read_host_counters().await?;
     let left = MANY - drained(bench, MANY / 10 * 9).await?;
     let (acked, entries) = (Instant::now(), grown(&bench.read_host_counters().await?, &before));
-    let live: Vec<f64> = given.iter().map(|host| state_bytes_written(host) * left as f64 / MANY as f64).collect();
+    let live: Vec<f64> =
+        given.iter().map(|host| bytes_written_to_state_column_family(host) * left as f64 / MANY as f64).collect();
     let settled_in = settled(bench).await?;
     rows.extend(disk_usage_rows(bench, &live, left, &format!("acks remembered; settled in {settled_in}")).await?);
     rows.push(retained_log_size_row(bench, &entries).await?);
@@ -104,23 +105,28 @@ struct Timed {
 /// so that the queue keeps its length.
 async fn timed(bench: &Bench, room: &str) -> Result<Timed> {
     let session = bench.sessions(room, 1).await?.pop().context("a session")?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let processes = bench.processes(None)?;
     let mut readings = None;
     let mut bodies = Bodies::of(Payload::Incompressible);
     while Instant::now() < tally.span.until {
         if readings.is_none() && tally.span.holds(Instant::now()) {
-            readings = Some((Usage::read(&processes)?, MachineUsage::read()?));
+            readings = Some((Usage::read(&processes)?, MachineCpuUsage::read()?));
         }
-        receive_one(&session, room, &mut bodies, &mut tally).await?;
+        time_one_receive_and_replace_item(&session, room, &mut bodies, &mut tally).await?;
     }
     session.close().await;
     let (usage, machine) = readings.context("the round passed within one receive")?;
     let own = usage.since()?.iter().map(|(_, seconds)| seconds).sum();
-    Ok(Timed { latency_us: tally.latency_us, others: machine.share_of_others(own)? })
+    Ok(Timed { latency_us: tally.latency_us, others: machine.cpu_share_of_unrelated_processes(own)? })
 }
 
-async fn receive_one(session: &Session, room: &str, bodies: &mut Bodies, tally: &mut Tally) -> Result<()> {
+async fn time_one_receive_and_replace_item(
+    session: &Session,
+    room: &str,
+    bodies: &mut Bodies,
+    tally: &mut Tally,
+) -> Result<()> {
     let parent = format!("rooms/{room}/queues/{QUEUE}");
     let begun = Instant::now();
     let received =
@@ -173,21 +179,21 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
 
 /// Returns the key and value bytes written to the `state` column family. Before the first item is acked, almost nothing
 /// has been deleted, so this number is close to the size of the live data.
-fn state_bytes_written(host: &Counters) -> f64 {
+fn bytes_written_to_state_column_family(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
 
-fn state_bytes_on_disk(host: &Counters) -> u64 {
+fn sst_bytes_of_state_column_family(host: &Counters) -> u64 {
     host.families.get("state").map_or(0, |family| family.table_bytes)
 }
 
 /// Waits until the size of the SST files stops changing, or until the time limit. Returns the time taken, as text.
 async fn settled(bench: &Bench) -> Result<String> {
-    bench.all_caught_up().await?;
+    bench.wait_until_hosts_caught_up().await?;
     let begun = Instant::now();
     let (mut last, mut since) = (Vec::new(), begun);
     while begun.elapsed() < SETTLED_WITHIN {
-        let now: Vec<u64> = bench.read_host_counters().await?.iter().map(state_bytes_on_disk).collect();
+        let now: Vec<u64> = bench.read_host_counters().await?.iter().map(sst_bytes_of_state_column_family).collect();
         if now != last {
             (last, since) = (now, Instant::now());
         } else if since.elapsed() >= SETTLED_AFTER {
@@ -202,10 +208,11 @@ async fn settled(bench: &Bench) -> Result<String> {
 /// other has the size of the largest data folder.
 async fn disk_usage_rows(bench: &Bench, live: &[f64], left: usize, when: &str) -> Result<Vec<Row>> {
     let hosts = bench.read_host_counters().await?;
-    let ratio = |(host, live): (&Counters, &f64)| state_bytes_on_disk(host) as f64 / live;
+    let ratio = |(host, live): (&Counters, &f64)| sst_bytes_of_state_column_family(host) as f64 / live;
     let ratios: Vec<f64> = hosts.iter().zip(live).map(ratio).collect();
     let mib = |bytes: f64| bytes / (1 << 20) as f64;
-    let tables: Vec<_> = hosts.iter().map(|host| format!("{:.1}", mib(state_bytes_on_disk(host) as f64))).collect();
+    let tables: Vec<_> =
+        hosts.iter().map(|host| format!("{:.1}", mib(sst_bytes_of_state_column_family(host) as f64))).collect();
     let live_mib = mib(median(live.iter().copied()));
     let payload_mib = mib((left * ITEM_BYTES) as f64);
     let detail = format!(

@@ -46,7 +46,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .compile_fds(public)?;
     let internal = compile(&root, &find_proto_files(&root.join("conclave/internal"))?)?;
     configure().compile_fds(internal.file_descriptor_set())?;
-    generate_received_frame_server(&root, &out.join("received"))
+    generate_session_server_with_custom_frame_type(&root, &out.join("received"))
 }
 
 fn configure() -> tonic_prost_build::Builder {
@@ -60,7 +60,7 @@ fn configure() -> tonic_prost_build::Builder {
 }
 
 /// Generates a second `SessionService` server whose inbound frame type is `ReceivedFrame` (`src/received.rs`).
-fn generate_received_frame_server(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
+fn generate_session_server_with_custom_frame_type(root: &Path, out: &Path) -> Result<(), Box<dyn Error>> {
     let mut sessions = compile(root, &[root.join("conclave/v1/session_service.proto")])?.file_descriptor_set();
     sessions.file.retain(|file| !file.service.is_empty());
     fs::create_dir_all(out)?;

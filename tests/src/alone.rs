@@ -31,7 +31,7 @@ where
 }
 
 /// Runs a test against a cluster in a separate network namespace. `name` must be the name of the calling test function.
-pub fn with_own_network<F>(name: &str, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
+pub fn with_cluster_in_network_namespace<F>(name: &str, test: impl FnOnce(Arc<Mutex<Cluster>>) -> F)
 where
     F: Future<Output = Result<()>>,
 {
@@ -57,7 +57,12 @@ where
 
 /// Waits until `progress` has counted `at` events, then kills the host that leads the shard of `room`. Restarts the
 /// host after the workload has resumed.
-pub async fn lose_leader(cluster: Arc<Mutex<Cluster>>, room: &str, progress: &Progress, at: u64) -> Result<()> {
+pub async fn kill_and_restart_leader(
+    cluster: Arc<Mutex<Cluster>>,
+    room: &str,
+    progress: &Progress,
+    at: u64,
+) -> Result<()> {
     reach(progress, at).await;
     let leader = {
         let mut cluster = cluster.lock().await;

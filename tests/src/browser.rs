@@ -135,18 +135,18 @@ impl Browser {
         what: &str,
         predicate: impl Fn(&PageState) -> bool,
     ) -> Result<PageState> {
-        self.until_answer(json!({"do": "read", "window": window.0}), what, predicate).await
+        self.poll_until_response_matches(json!({"do": "read", "window": window.0}), what, predicate).await
     }
 
     /// Waits until the texts of the elements matching a CSS selector satisfy the predicate. Returns the texts.
-    pub async fn until_texts(
+    pub async fn wait_for_element_texts(
         &mut self,
         window: Window,
         selector: &str,
         predicate: impl Fn(&[String]) -> bool,
     ) -> Result<Vec<String>> {
         let texts = json!({"do": "texts", "window": window.0, "selector": selector});
-        self.until_answer(texts, "the texts", |texts: &Vec<String>| predicate(texts)).await
+        self.poll_until_response_matches(texts, "the texts", |texts: &Vec<String>| predicate(texts)).await
     }
 
     /// Types at the end of the document.
@@ -194,7 +194,12 @@ impl Browser {
     }
 
     /// Repeats a command until its response satisfies the predicate.
-    async fn until_answer<T>(&mut self, command: Value, what: &str, predicate: impl Fn(&T) -> bool) -> Result<T>
+    async fn poll_until_response_matches<T>(
+        &mut self,
+        command: Value,
+        what: &str,
+        predicate: impl Fn(&T) -> bool,
+    ) -> Result<T>
     where
         T: DeserializeOwned + Debug,
     {

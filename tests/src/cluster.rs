@@ -189,12 +189,12 @@ impl Cluster {
     }
 
     /// Starts an additional gateway on loopback. Dropping the returned handle kills the gateway.
-    pub fn another_gateway(&self) -> Result<Gateway> {
-        self.another_gateway_with_binary(&self.binary)
+    pub fn start_extra_gateway(&self) -> Result<Gateway> {
+        self.start_extra_gateway_with_binary(&self.binary)
     }
 
     /// Starts one more gateway, which runs `binary` instead of the production binary.
-    pub fn another_gateway_with_binary(&self, binary: &Path) -> Result<Gateway> {
+    pub fn start_extra_gateway_with_binary(&self, binary: &Path) -> Result<Gateway> {
         let address = free_address()?;
         let hosts = self.host_addresses.join(",");
         let binary = binary.display().to_string();
@@ -328,7 +328,7 @@ impl Cluster {
 
     /// Waits until the cluster has enabled all features, that is, reached the latest feature level. For its first few
     /// seconds, a new cluster runs at the lowest feature level, which has smaller limits.
-    pub async fn reach_latest_level(&self) -> Result<()> {
+    pub async fn wait_for_latest_feature_level(&self) -> Result<()> {
         eventually("the latest feature level", || async {
             let level = self.table().await?.feature_level;
             ensure!(level == FeatureLevel::LATEST, "the level is {level}");

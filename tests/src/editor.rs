@@ -19,7 +19,7 @@ use futures::stream::FuturesOrdered;
 use tokio::sync::watch;
 
 use crate::progress::Progress;
-use crate::trace::{AuthoredEdit, ConcurrentTrace, Patch};
+use crate::trace::{ConcurrentEdit, ConcurrentTrace, Patch};
 
 /// Time for which a stream tries to reconnect. Longer than any fault that a test injects.
 const RECONNECT_FOR: Duration = Duration::from_secs(30);
@@ -53,7 +53,7 @@ pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
     while updates.iter().zip(&trace.authors).any(|(typed, edits)| typed.len() < edits.len()) {
         for author in authors.clone() {
             let is_there =
-                |next: &AuthoredEdit| next.after.iter().zip(&updates).all(|(seen, typed)| *seen <= typed.len());
+                |next: &ConcurrentEdit| next.after.iter().zip(&updates).all(|(seen, typed)| *seen <= typed.len());
             let Some(next) = trace.authors[author].get(updates[author].len()).filter(|next| is_there(next)) else {
                 continue;
             };
@@ -80,7 +80,7 @@ pub async fn push_edits_of_author(
     session: &Session,
     document: &str,
     author: usize,
-    edits: &[AuthoredEdit],
+    edits: &[ConcurrentEdit],
     progress: &Progress,
 ) -> Result<Replica> {
     let mut replica = Replica::new(YjsClient(author as u64 + 1));
@@ -172,7 +172,7 @@ pub async fn read_until_state_vector(mut source: Source, mut end: End) -> Result
             changed = end.changed() => changed.context("nobody says where the text ends")?,
         }
     }
-    ensure!(!replica.has_pending(), "updates came before those that they build on");
+    ensure!(!replica.has_updates_awaiting_dependencies(), "updates came before those that they build on");
     Ok(replica.text(ROOT))
 }
 

@@ -62,10 +62,10 @@ impl Evidence {
         };
         let lacking: Vec<String> = self.required.iter().filter_map(lacking).collect();
         ensure!(lacking.is_empty(), "not enough evidence: {}", lacking.join(", "));
-        self.check_failovers()
+        self.check_failover_times()
     }
 
-    fn check_failovers(&self) -> Result<()> {
+    fn check_failover_times(&self) -> Result<()> {
         let failovers = self.failovers.len();
         let slow = failovers - self.failovers.partition_point(|took| *took < P99_FAILOVER);
         ensure!(slow <= (failovers / 100).max(1), "{slow} of {failovers} failovers took {P99_FAILOVER:?} or more");

@@ -30,13 +30,13 @@ static ALONE: Mutex<()> = Mutex::new(());
 
 /// Runs a test on a [`Site`] whose hosts run the fault-injection build. `name` must be the name of the calling test
 /// function. `environment` holds environment variables that are set at every start of a host.
-pub fn with_faults(
+pub fn run_with_fault_injection(
     name: &str,
     layout: Layout,
     environment: &[(&str, &str)],
     test: impl AsyncFnOnce(&mut Site) -> Result<()>,
 ) {
-    run_test_on_site(name, layout, || Site::start_with_faults(layout, environment), test);
+    run_test_on_site(name, layout, || Site::start_with_fault_injection(layout, environment), test);
 }
 
 /// Runs a test on the [`Site`] that the closure `site` creates.

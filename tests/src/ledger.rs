@@ -93,7 +93,7 @@ impl Ledger {
 
     /// Returns how many new writes have been acknowledged since [`Ledger::flow`] was last called. Writes submitted
     /// before that call do not count.
-    pub fn acknowledged_since_last_write_check(&self) -> u64 {
+    pub fn new_writes_acknowledged_since_last_wait(&self) -> u64 {
         let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()
     }
@@ -106,7 +106,7 @@ impl Ledger {
     }
 
     /// Returns the longest time that any room went without an acknowledged write since the previous call.
-    pub fn longest_pause(&self) -> Duration {
+    pub fn take_longest_write_pause(&self) -> Duration {
         self.books.iter().map(|book| lock(book).take_longest_pause()).max().unwrap_or_default()
     }
 
@@ -163,7 +163,7 @@ async fn read(client: Client, book: SharedBook, mut stop: watch::Receiver<bool>)
         let known = lock(&book).highest_revision();
         let question = client.get_room(GetRoomRequest { name: name.clone(), ..Default::default() });
         if let Ok(Ok(answer)) = tokio::time::timeout(READ_WITHIN, question).await {
-            lock(&book).note_read(known, answer.revision);
+            lock(&book).record_revision_read(known, answer.revision);
         }
     }
 }

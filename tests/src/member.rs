@@ -141,7 +141,11 @@ impl Member {
                 },
             }
         }
-        ensure!(!self.replica.has_pending(), "{}: updates came before those that they build on", self.name);
+        ensure!(
+            !self.replica.has_updates_awaiting_dependencies(),
+            "{}: updates came before those that they build on",
+            self.name
+        );
         attached.session.close().await;
         Ok(Memory {
             messages: self.messages,

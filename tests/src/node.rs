@@ -71,11 +71,16 @@ impl Kit {
     /// Starts an editor process that uses the newest tested release of the chosen Yjs provider. The editor connects to
     /// the gateway on its own.
     pub fn open(&self, opening: EditorOptions<'_>) -> Result<Editor> {
-        self.open_release(opening.protocol.newest(), opening, &[])
+        self.start_editor_with_release(opening.protocol.newest(), opening, &[])
     }
 
     /// Starts an editor on a given provider release, with extra command-line options.
-    pub fn open_release(&self, release: Release, opening: EditorOptions<'_>, options: &[&str]) -> Result<Editor> {
+    pub fn start_editor_with_release(
+        &self,
+        release: Release,
+        opening: EditorOptions<'_>,
+        options: &[&str],
+    ) -> Result<Editor> {
         let EditorOptions { protocol, gateway, room, document, token, create } = opening;
         let url = format!("{}/{}/{room}", gateway.replacen("http", "ws", 1), protocol.edge());
         let mut command = match protocol {
@@ -304,7 +309,7 @@ impl Editor {
     }
 
     /// Sends the whole document in the Yjs v2 update encoding.
-    pub async fn send_version_2(&mut self) -> Result<()> {
+    pub async fn send_document_as_v2_update(&mut self) -> Result<()> {
         self.ask(json!({"do": "version2"})).await.map(drop)
     }
 
@@ -324,7 +329,7 @@ impl Editor {
     }
 
     /// Fails if the editor disconnects or exits within `time`, which must be less than [`WITHIN`].
-    pub async fn stays_connected(&mut self, time: Duration) -> Result<()> {
+    pub async fn assert_stays_connected(&mut self, time: Duration) -> Result<()> {
         self.events.retain(|event| event["event"] != "status");
         match timeout(time, self.event("status")).await {
             Err(_) => Ok(()),
@@ -363,19 +368,24 @@ impl Editor {
 
     /// Waits until the editor's state satisfies the predicate.
     pub async fn until(&mut self, what: &str, predicate: impl Fn(&State) -> bool) -> Result<State> {
-        self.until_answer("read", what, predicate).await
+        self.query_until_response_matches("read", what, predicate).await
     }
 
     /// Waits until the editor's status satisfies the predicate, without fetching the text.
-    pub async fn until_status(
+    pub async fn wait_for_status(
         &mut self,
         what: &str,
         predicate: impl Fn(&EditorStatus) -> bool,
     ) -> Result<EditorStatus> {
-        self.until_answer("look", what, predicate).await
+        self.query_until_response_matches("look", what, predicate).await
     }
 
-    async fn until_answer<T>(&mut self, command: &str, what: &str, predicate: impl Fn(&T) -> bool) -> Result<T>
+    async fn query_until_response_matches<T>(
+        &mut self,
+        command: &str,
+        what: &str,
+        predicate: impl Fn(&T) -> bool,
+    ) -> Result<T>
     where
         T: DeserializeOwned,
     {

@@ -166,17 +166,17 @@ impl RawSession {
     /// Reads the next frame, which must be the reply to `sequence`.
     pub async fn reply(&mut self, sequence: u64) -> Result<Result<Reply, ClientError>> {
         let frame = self.next().await?.context("the stream ended instead of a reply")?;
-        reply_of(frame, sequence)
+        reply_from_frame(frame, sequence)
     }
 
     /// Skips subscription events and reads the next frame, which must be the reply to `sequence`.
-    pub async fn reply_among_events(&mut self, sequence: u64) -> Result<Result<Reply, ClientError>> {
+    pub async fn read_reply_skipping_events(&mut self, sequence: u64) -> Result<Result<Reply, ClientError>> {
         loop {
             let frame = self.next().await?.context("the stream ended instead of a reply")?;
             if frame.subscription > 0 && frame.reply_to == 0 {
                 continue;
             }
-            return reply_of(frame, sequence);
+            return reply_from_frame(frame, sequence);
         }
     }
 
@@ -192,7 +192,7 @@ impl RawSession {
     }
 }
 
-fn reply_of(frame: ServerFrame, sequence: u64) -> Result<Result<Reply, ClientError>> {
+fn reply_from_frame(frame: ServerFrame, sequence: u64) -> Result<Result<Reply, ClientError>> {
     ensure!(frame.reply_to == sequence, "reply to {} instead of {sequence}: {frame:?}", frame.reply_to);
     match frame.body.context("a reply without a body")? {
         Reply::Status(status) => Ok(Err(status.into())),

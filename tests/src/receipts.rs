@@ -111,7 +111,7 @@ impl Receipts {
     }
 
     /// Keeps sending in a background task until [`Sending::take_back`] is called.
-    pub fn keep_sending(mut self) -> Sending {
+    pub fn send_in_background(mut self) -> Sending {
         let acknowledged = Arc::new(AtomicUsize::new(self.sent.len()));
         let (taken_back, mut stop) = oneshot::channel::<()>();
         let count = acknowledged.clone();

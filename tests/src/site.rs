@@ -22,7 +22,7 @@ use tempfile::TempDir;
 
 use self::clock::Clock;
 use self::damage::{Damage, Kind, Part};
-use self::disk::{Disk, shut_down};
+use self::disk::{Disk, shut_down_filesystems};
 use self::network::{EDGE, Network};
 use self::supervision::{HostExit, Supervisor};
 use crate::cluster::{Cluster, NodeConfig, faults_binary, free_address};
@@ -126,7 +126,7 @@ impl Site {
     }
 
     /// Like [`Site::start_with`], but the hosts run the fault-injection build, see [`crate::faults`].
-    pub fn start_with_faults(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
+    pub fn start_with_fault_injection(layout: Layout, environment: &[(&str, &str)]) -> Result<Site> {
         let binary = faults_binary()?;
         Site::start_with_host_configs(layout, |_, mut place| {
             place.environment.extend(owned(environment));
@@ -197,7 +197,7 @@ impl Site {
 
     /// Kills a host with SIGKILL. If the host has already exited by itself, only cancels its automatic restart.
     pub fn kill_host(&mut self, host: usize) -> Result<()> {
-        self.kill_running(&[host])
+        self.kill_hosts_if_running(&[host])
     }
 
     /// Restarts hosts that have exited by themselves, as an orchestrator would. Returns the exits since the last call.
@@ -229,21 +229,21 @@ impl Site {
     /// Cuts the power of these hosts, which discards their unsynced writes. Their disks are remounted, but the hosts
     /// are not started.
     pub fn cut_power(&mut self, hosts: &[usize]) -> Result<()> {
-        shut_down(&self.disks_of(hosts)?)?;
-        self.kill_running(hosts)?;
-        self.disks_of(hosts)?.into_iter().try_for_each(Disk::mount_again)
+        shut_down_filesystems(&self.disks_of(hosts)?)?;
+        self.kill_hosts_if_running(hosts)?;
+        self.disks_of(hosts)?.into_iter().try_for_each(Disk::remount)
     }
 
     /// Makes all further disk I/O of the host fail with EIO. The host is not killed.
     pub fn fail_disk(&mut self, host: usize) -> Result<()> {
-        shut_down(&self.disks_of(&[host])?)
+        shut_down_filesystems(&self.disks_of(&[host])?)
     }
 
     /// Kills the host if it is running, and remounts its failed disk. Only synced data survives the remount. Does not
     /// restart the host.
     pub fn repair_disk(&mut self, host: usize) -> Result<()> {
-        self.kill_running(&[host])?;
-        self.disk(host)?.mount_again()
+        self.kill_hosts_if_running(&[host])?;
+        self.disk(host)?.remount()
     }
 
     /// Fills the free space on the host's disk. Call it again to fill space that the host has freed since.
@@ -251,7 +251,7 @@ impl Site {
         self.disk(host)?.fill()
     }
 
-    pub fn free_disk(&self, host: usize) -> Result<()> {
+    pub fn free_disk_space(&self, host: usize) -> Result<()> {
         self.disk(host)?.free()
     }
 
@@ -289,7 +289,7 @@ impl Site {
         self.clocks.get(host).context("this host has no clock of its own")?.set(seconds)
     }
 
-    fn kill_running(&mut self, hosts: &[usize]) -> Result<()> {
+    fn kill_hosts_if_running(&mut self, hosts: &[usize]) -> Result<()> {
         hosts.iter().for_each(|host| self.supervisor.leave(*host));
         let running: Vec<usize> = hosts.iter().copied().filter(|host| self.cluster.is_host_running(*host)).collect();
         self.cluster.kill_hosts(&running)

@@ -27,7 +27,7 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
     let ask = async {
         let channel = endpoint.connect().await?;
         let mut request = Request::new(GetHostStatusRequest {});
-        request.metadata_mut().insert(proof::METADATA_KEY, proof::metadata_value(&token));
+        request.metadata_mut().insert(proof::METADATA_KEY, proof::token_proof_header_value(&token));
         Ok(AdminServiceClient::new(channel).get_host_status(request).await?.into_inner())
     };
     tokio::time::timeout(ANSWER_WITHIN, ask).await.context("no answer")?
@@ -73,7 +73,7 @@ pub async fn highest_log_index(cluster: &Cluster) -> Result<u64> {
 
 /// Returns true if all of `hosts` have purged Raft log entries beyond `index`. A replica whose log ends at `index` can
 /// then catch up only from a snapshot. The cluster must have exactly one shard.
-pub async fn have_purged_past(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {
+pub async fn have_purged_log_beyond(cluster: &Cluster, hosts: &[usize], index: u64) -> Result<bool> {
     for host in hosts {
         if status_of_only_shard(cluster, *host).await?.purged_index.is_none_or(|purged| purged <= index) {
             return Ok(false);

@@ -37,11 +37,11 @@ pub struct Trace {
 pub struct ConcurrentTrace {
     pub end: String,
     /// The edits of each author, in the author's order.
-    pub authors: Vec<Vec<AuthoredEdit>>,
+    pub authors: Vec<Vec<ConcurrentEdit>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AuthoredEdit {
+pub struct ConcurrentEdit {
     /// For each author, the number of that author's edits that were in the text when this edit was made. The positions
     /// in `patches` refer to the text that contains exactly those edits.
     pub after: Vec<usize>,
@@ -69,13 +69,13 @@ struct RecordedEdit {
 /// Loads the trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, generates a trace in which two
 /// authors take turns.
 pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
-    let Some(path) = path_of(name) else {
+    let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
         return Ok(split_between_two_authors(generate(0x5eed, stand_in_edits)));
     };
     let recorded: Recorded = serde_json::from_str(&read(&path)?)?;
     ensure!(recorded.end.is_ascii(), "positions count characters; this test takes ASCII traces only");
-    let mut authors: Vec<Vec<AuthoredEdit>> = vec![Vec::new(); recorded.authors];
+    let mut authors: Vec<Vec<ConcurrentEdit>> = vec![Vec::new(); recorded.authors];
     // `behind[edit][author]` is the number of edits by `author` that causally precede `edit`, counting `edit` itself.
     let mut behind: Vec<Vec<usize>> = Vec::with_capacity(recorded.transactions.len());
     for RecordedEdit { parents, agent, patches } in recorded.transactions {
@@ -85,7 +85,7 @@ pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTr
             after.iter_mut().zip(parent).for_each(|(seen, more)| *seen = (*seen).max(*more));
         }
         ensure!(after[agent] == authors[agent].len(), "an author did not see an own edit");
-        authors[agent].push(AuthoredEdit { after: after.clone(), patches });
+        authors[agent].push(ConcurrentEdit { after: after.clone(), patches });
         after[agent] += 1;
         behind.push(after);
     }
@@ -98,14 +98,14 @@ fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
     let mut authors = vec![Vec::new(), Vec::new()];
     for (index, transaction) in trace.transactions.into_iter().enumerate() {
         let after = authors.iter().map(Vec::len).collect();
-        authors[index / TURN % 2].push(AuthoredEdit { after, patches: transaction.patches });
+        authors[index / TURN % 2].push(ConcurrentEdit { after, patches: transaction.patches });
     }
     ConcurrentTrace { end: trace.end, authors }
 }
 
 /// Loads the trace `name`. If `CONCLAVE_TRACES` is not set, generates a trace with `stand_in_edits` edits instead.
 pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
-    let Some(path) = path_of(name) else {
+    let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: a generated trace of {stand_in_edits} edits stands in for {name}");
         return Ok(generate(0x5eed, stand_in_edits));
     };
@@ -114,7 +114,7 @@ pub fn load(name: &str, stand_in_edits: usize) -> Result<Trace> {
     Ok(trace)
 }
 
-fn path_of(name: &str) -> Option<PathBuf> {
+fn trace_file_path(name: &str) -> Option<PathBuf> {
     env::var_os("CONCLAVE_TRACES").map(|folder| PathBuf::from(folder).join(format!("{name}.json.gz")))
 }
 
@@ -129,7 +129,8 @@ impl From<Trace> for ConcurrentTrace {
     /// Converts a sequential trace to a concurrent trace with one author.
     fn from(trace: Trace) -> Self {
         let edits = trace.transactions.into_iter().enumerate();
-        let edits = edits.map(|(index, transaction)| AuthoredEdit { after: vec![index], patches: transaction.patches });
+        let edits =
+            edits.map(|(index, transaction)| ConcurrentEdit { after: vec![index], patches: transaction.patches });
         ConcurrentTrace { end: trace.end, authors: vec![edits.collect()] }
     }
 }

@@ -42,7 +42,7 @@ pub async fn send_transactions_as_items(
         tokio::select! {
             Some(reply) = replies.next(), if !replies.is_empty() => {
                 let reply: SendItemsResponse = Result::context(reply, "a send failed")?;
-                next_item = check_position(reply.first_item, next_item)?;
+                next_item = check_queue_position_and_return_next(reply.first_item, next_item)?;
                 progress.note(1);
             }
             () = session.ready(), if remaining.len() > 0 => {
@@ -59,7 +59,7 @@ pub async fn send_transactions_as_items(
     Ok(())
 }
 
-fn check_position(got: u64, expected: u64) -> Result<u64> {
+fn check_queue_position_and_return_next(got: u64, expected: u64) -> Result<u64> {
     ensure!(got == expected, "a send got position {got} instead of {expected}: an item was lost, doubled or reordered");
     Ok(expected + 1)
 }
@@ -75,7 +75,7 @@ pub async fn consume(
 ) -> Result<()> {
     let mut acks = FuturesUnordered::new();
     let counted = |acked: Result<AckDeliveriesResponse, ClientError>| {
-        note_acks(acked.context("an acknowledgement failed")?, progress)
+        check_and_count_acks(acked.context("an acknowledgement failed")?, progress)
     };
     let mut last = 0;
     while !stop.load(Ordering::Relaxed) {
@@ -114,7 +114,7 @@ pub async fn consume(
     Ok(())
 }
 
-fn note_acks(acked: AckDeliveriesResponse, progress: &Progress) -> Result<()> {
+fn check_and_count_acks(acked: AckDeliveriesResponse, progress: &Progress) -> Result<()> {
     let good = i32::from(AckResult::Acked);
     ensure!(acked.results.iter().all(|result| *result == good), "acknowledgements did not count: {:?}", acked.results);
     progress.note(acked.results.len() as u64);
@@ -144,7 +144,7 @@ pub async fn rebuild(mut deliveries: mpsc::Receiver<Delivery>, count: usize) -> 
 
 /// Sends the edits in `transactions` to a queue through one session, while `consumers` other sessions receive them.
 /// Returns the text that results from applying the received edits.
-pub async fn type_and_rebuild(
+pub async fn send_edits_and_rebuild_text(
     client: &Client,
     room: &str,
     queue: &str,

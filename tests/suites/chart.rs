@@ -223,7 +223,7 @@ fn install_notes_show_the_image_tag_and_warn_of_risky_values() -> Result<()> {
 }
 
 /// Returns the manifests of one kind.
-fn of_kind<'a>(manifests: &'a [Value], kind: &str) -> Vec<&'a Value> {
+fn manifests_of_kind<'a>(manifests: &'a [Value], kind: &str) -> Vec<&'a Value> {
     manifests.iter().filter(|thing| thing["kind"] == json!(kind)).collect()
 }
 
@@ -232,7 +232,7 @@ fn alerts_query_only_documented_metrics() -> Result<()> {
     let Some(kit) = kit("alerts_query_only_documented_metrics") else { return Ok(()) };
     let reference = fs::read_to_string(root().join("docs/telemetry.md"))?;
     let manifests = kit.read(&golden("everything"))?;
-    let rules = of_kind(&manifests, "PrometheusRule");
+    let rules = manifests_of_kind(&manifests, "PrometheusRule");
     let rules = rules.first().context("no rules")?["spec"]["groups"][0]["rules"].as_array().context("a list")?;
     for rule in rules {
         let query = rule["expr"].as_str().context("a query")?;
@@ -253,7 +253,8 @@ fn chart_dashboards_equal_those_in_the_deploy_folder() -> Result<()> {
     let manifests = folder.path().join("manifests.yaml");
     fs::write(&manifests, kit.render(&["--set", "monitoring.dashboards.enabled=true"])?)?;
     let manifests = kit.read(&manifests)?;
-    let data = of_kind(&manifests, "ConfigMap").into_iter().filter_map(|map| map["data"].as_object()).flatten();
+    let data =
+        manifests_of_kind(&manifests, "ConfigMap").into_iter().filter_map(|map| map["data"].as_object()).flatten();
     let mut rendered = BTreeMap::new();
     for (name, text) in data {
         rendered.insert(name.clone(), serde_json::from_str::<Value>(text.as_str().context("text")?)?);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session};
 use conclave_proto::v1::{GetQueueRequest, NewItem, Queue, SendItemsRequest};
-use conclave_tests::alone::{with_cluster, with_own_network};
+use conclave_tests::alone::{with_cluster, with_cluster_in_network_namespace};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::node::report_skipped;
 use conclave_tests::promise;
@@ -136,7 +136,7 @@ impl Program {
     }
 
     /// Drops the packets of the program's connections while it works, and waits until it sends items again.
-    async fn lose_packets(&self, client: &Client, gateway: &str) -> Result<()> {
+    async fn drop_packets_and_wait_for_recovery(&self, client: &Client, gateway: &str) -> Result<()> {
         self.reach(client, PACKETS_LOST_AT).await?;
         drop_packets(gateway)?;
         let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
@@ -161,9 +161,9 @@ impl Program {
         let cluster = cluster.lock().await;
         let client = cluster.client_with_room("watcher", "other").await?;
         let token = cluster.token("newcomer").await?;
-        let gateway = cluster.another_gateway()?;
+        let gateway = cluster.start_extra_gateway()?;
         let program = self.start(folder, &gateway.address, &token)?;
-        self.finish(program, &client, self.lose_packets(&client, &gateway.address)).await
+        self.finish(program, &client, self.drop_packets_and_wait_for_recovery(&client, &gateway.address)).await
     }
 
     /// Waits for the program to exit while `losing` injects faults, and checks the program's output.
@@ -213,7 +213,9 @@ async fn run_test(name: &str, program: &'static Program) {
 fn run_test_with_packet_loss(name: &str, program: &'static Program) {
     match program.folder() {
         Ok(folder) => {
-            with_own_network(name, |cluster| async move { program.run_with_packet_loss(&folder, &cluster).await });
+            with_cluster_in_network_namespace(name, |cluster| async move {
+                program.run_with_packet_loss(&folder, &cluster).await
+            });
         }
         Err(lack) => report_skipped(name, &lack),
     }
@@ -241,11 +243,11 @@ fn java_recovers_within_20_s_from_dropped_packets() {
 
 #[test]
 fn rust_recovers_within_20_s_from_dropped_packets() {
-    with_own_network("rust_recovers_within_20_s_from_dropped_packets", |cluster| async move {
+    with_cluster_in_network_namespace("rust_recovers_within_20_s_from_dropped_packets", |cluster| async move {
         let cluster = cluster.lock().await;
         cluster.client_with_room("watcher", "rust").await?;
         let token = cluster.token("newcomer").await?;
-        let gateway = cluster.another_gateway()?;
+        let gateway = cluster.start_extra_gateway()?;
         let connect = || async { Client::connect(&gateway.address, &token).await.map_err(anyhow::Error::from) };
         let client = eventually("a connection", connect).await?;
         let session = Session::open(&client, "rooms/rust").await?;

@@ -8,12 +8,12 @@ use anyhow::{Result, ensure};
 use conclave_client::Session;
 use conclave_document::Replica;
 use conclave_proto::v1::DescribeDocumentRequest;
-use conclave_tests::alone::{lose_leader, with_cluster};
+use conclave_tests::alone::{kill_and_restart_leader, with_cluster};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::editor::{open, push_edits_of_author, read_until_state_vector, subscribe};
 use conclave_tests::node::{EditorOptions, Kit, Protocol, report_skipped};
 use conclave_tests::progress::Progress;
-use conclave_tests::trace::{self, AuthoredEdit, ConcurrentTrace, Trace};
+use conclave_tests::trace::{self, ConcurrentEdit, ConcurrentTrace, Trace};
 use conclave_workload::news::{ROOT, root_text_from_json};
 use tokio::sync::watch;
 
@@ -21,14 +21,14 @@ use tokio::sync::watch;
 const LONGEST_GAP: Duration = Duration::from_secs(3);
 const PAPER: &str = "drafts/paper.md";
 
-fn by_one_author(trace: Trace) -> ConcurrentTrace {
+fn to_concurrent_trace_with_one_author(trace: Trace) -> ConcurrentTrace {
     let edits = trace.transactions.into_iter().enumerate();
-    let author = edits.map(|(index, edit)| AuthoredEdit { after: vec![index], patches: edit.patches }).collect();
+    let author = edits.map(|(index, edit)| ConcurrentEdit { after: vec![index], patches: edit.patches }).collect();
     ConcurrentTrace { end: trace.end, authors: vec![author] }
 }
 
 /// Replays a trace while two readers follow the document, and compares every copy with the trace's final text.
-async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
+async fn replay_trace_and_compare_copies(room: &'static str, trace: ConcurrentTrace) {
     with_cluster(|cluster| async move {
         let client = cluster.lock().await.client_with_room("author", room).await?;
         let document = format!("rooms/{room}/documents/{PAPER}");
@@ -48,7 +48,7 @@ async fn type_and_compare(room: &'static str, trace: ConcurrentTrace) {
                 typed
             }));
         }
-        lose_leader(cluster.clone(), room, &progress, count as u64 / 2).await?;
+        kill_and_restart_leader(cluster.clone(), room, &progress, count as u64 / 2).await?;
         let mut replicas: Vec<Replica> = Vec::new();
         for typed in typing {
             replicas.push(typed.await??);
@@ -104,15 +104,24 @@ async fn check_yjs_and_pycrdt_read_text(cluster: &Cluster, room: &str, end: &str
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replayed_editing_trace_of_a_paper_survives_a_leader_kill() {
-    type_and_compare("paper", by_one_author(trace::load("automerge-paper", 40_000).expect("a trace"))).await;
+    replay_trace_and_compare_copies(
+        "paper",
+        to_concurrent_trace_with_one_author(trace::load("automerge-paper", 40_000).expect("a trace")),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replayed_editing_trace_of_source_code_survives_a_leader_kill() {
-    type_and_compare("component", by_one_author(trace::load("sveltecomponent", 18_000).expect("a trace"))).await;
+    replay_trace_and_compare_copies(
+        "component",
+        to_concurrent_trace_with_one_author(trace::load("sveltecomponent", 18_000).expect("a trace")),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_authors_of_one_document_converge_despite_a_leader_kill() {
-    type_and_compare("friends", trace::load_concurrent("friendsforever", 20_000).expect("a trace")).await;
+    replay_trace_and_compare_copies("friends", trace::load_concurrent("friendsforever", 20_000).expect("a trace"))
+        .await;
 }

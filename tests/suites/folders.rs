@@ -203,7 +203,7 @@ async fn a_single_host_that_lost_its_store_refuses_to_start() -> Result<()> {
 }
 
 /// Starts a second host process on an existing host's data folder, at a new address.
-fn start_on_folder_of(cluster: &Cluster, host: usize) -> Result<(Process, String)> {
+fn start_second_process_on_data_folder_of(cluster: &Cluster, host: usize) -> Result<(Process, String)> {
     let program = binary()?.display().to_string();
     let data = cluster.data_folder(host).display().to_string();
     let address = free_address()?;
@@ -215,7 +215,7 @@ fn start_on_folder_of(cluster: &Cluster, host: usize) -> Result<(Process, String
 }
 
 /// Waits until the host logs that another process has the store open.
-async fn waits_for_store(process: &Process) -> Result<()> {
+async fn wait_until_host_logs_store_is_in_use(process: &Process) -> Result<()> {
     let waiting = "waiting until another process has closed the store";
     eventually("a host that waits", || async { says(&process.log(), &[waiting]) }).await
 }
@@ -227,8 +227,8 @@ async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<(
         let client = cluster.client_with_room("ada", "kept").await?;
         send(&client, 5).await?;
         wait_until_cluster_id_is_recorded(&cluster.data_folder(2)).await?;
-        let (successor, address) = start_on_folder_of(&cluster, 2)?;
-        waits_for_store(&successor).await?;
+        let (successor, address) = start_second_process_on_data_folder_of(&cluster, 2)?;
+        wait_until_host_logs_store_is_in_use(&successor).await?;
         send(&client, 5).await?;
         cluster.stop_host(2).await?;
         wait_until_serving_at_address(&cluster, &address, FIRST).await?;
@@ -253,8 +253,8 @@ async fn a_second_host_on_a_folder_in_use_exits_without_changing_it() -> Result<
         let data = cluster.data_folder(0);
         wait_until_cluster_id_is_recorded(&data).await?;
         let known = fs::read(data.join("conclave-identity"))?;
-        let (mut second, _) = start_on_folder_of(&cluster, 0)?;
-        waits_for_store(&second).await?;
+        let (mut second, _) = start_second_process_on_data_folder_of(&cluster, 0)?;
+        wait_until_host_logs_store_is_in_use(&second).await?;
         let in_use = format!("{} is in use by another process; stop it", data.join("store").display());
         says(&second.refused().await?, &[&in_use])?;
         ensure!(fs::read(data.join("conclave-identity"))? == known, "the folder's identity was changed");

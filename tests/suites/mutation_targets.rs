@@ -16,12 +16,12 @@ use conclave_proto::v1::{
     ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_tests::cluster::{NodeConfig, faults_binary, free_address};
-use conclave_tests::faults::{run_test_on_site, with_faults};
+use conclave_tests::faults::{run_test_on_site, run_with_fault_injection};
 use conclave_tests::promise;
 use conclave_tests::raw::RawClient;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::{Disks, IMAGE_MIB, Layout, Site};
-use conclave_tests::status::{have_purged_past, highest_log_index};
+use conclave_tests::status::{have_purged_log_beyond, highest_log_index};
 use conclave_tests::tampering::Tampering;
 use conclave_types::Timestamp;
 use conclave_workload::patience::eventually;
@@ -43,7 +43,7 @@ fn layout_with_disk_images() -> Layout {
 }
 
 /// Restarts every host with the planted bug (a deliberate bug that the test must catch) switched on.
-async fn restart_with_bug(site: &mut Site) -> Result<()> {
+async fn restart_hosts_with_planted_bug(site: &mut Site) -> Result<()> {
     for host in 0..site.hosts() {
         site.cluster_mut().stop_host(host).await?;
         site.enable_planted_bug(host);
@@ -51,7 +51,7 @@ async fn restart_with_bug(site: &mut Site) -> Result<()> {
     (0..site.hosts()).try_for_each(|host| site.start_host(host))
 }
 
-fn start_without_bug(site: &mut Site, hosts: &[usize]) -> Result<()> {
+fn start_hosts_without_planted_bug(site: &mut Site, hosts: &[usize]) -> Result<()> {
     for &host in hosts {
         site.disable_planted_bug(host);
         site.start_host(host)?;
@@ -67,13 +67,13 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
-    with_faults(name, layout_with_disk_images(), &NO_BUG, async |site| {
+    run_with_fault_injection(name, layout_with_disk_images(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        restart_with_bug(site).await?;
+        restart_hosts_with_planted_bug(site).await?;
         receipts.send(30).await?;
         let all = [0, 1, 2];
         site.cut_power(&all)?;
-        start_without_bug(site, &all)?;
+        start_hosts_without_planted_bug(site, &all)?;
         receipts.settle(&[]).await
     });
 }
@@ -81,9 +81,9 @@ fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
 /// Catches the planted bug that counts failed appends towards the quorum.
 #[test]
 fn a_leader_without_a_quorum_acknowledges_nothing() {
-    with_faults("a_leader_without_a_quorum_acknowledges_nothing", plain(), &NO_BUG, async |site| {
+    run_with_fault_injection("a_leader_without_a_quorum_acknowledges_nothing", plain(), &NO_BUG, async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        restart_with_bug(site).await?;
+        restart_hosts_with_planted_bug(site).await?;
         receipts.send(5).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
         let followers = others(site, leader);
@@ -91,7 +91,7 @@ fn a_leader_without_a_quorum_acknowledges_nothing() {
         let lonely = "sent to a leader alone";
         let acknowledged = receipts.try_send(lonely.into(), Duration::from_secs(1)).await;
         site.kill_host(leader)?;
-        start_without_bug(site, &followers)?;
+        start_hosts_without_planted_bug(site, &followers)?;
         receipts.send(1).await?;
         eprintln!("the leader alone acknowledged: {acknowledged}");
         receipts.settle(&[lonely.into()]).await
@@ -101,26 +101,31 @@ fn a_leader_without_a_quorum_acknowledges_nothing() {
 /// Catches the planted bug that accepts an ack without checking its attempt number.
 #[test]
 fn an_ack_is_stale_after_its_item_was_redelivered() {
-    with_faults("an_ack_is_stale_after_its_item_was_redelivered", Layout::plain(1, 1), &[], async |site| {
-        let client = site.cluster().client_with_room("consumer", ROOM).await?;
-        let queue = format!("rooms/{ROOM}/queues/fenced");
-        let items = vec![NewItem { body: "work".into(), ..Default::default() }];
-        client.send_items(SendItemsRequest { parent: queue.clone(), items, ..Default::default() }).await?;
-        let first = receive(&client, &queue, 1).await?;
-        let second = receive(&client, &queue, 600).await?;
-        let (first, second) = (first.id.context("an id")?, second.id.context("an id")?);
-        ensure!(first.item == second.item && first.attempt < second.attempt, "{first:?}, then {second:?}");
-        let late = acknowledge(&client, &queue, first).await?;
-        promise!(
-            late == Acked::Stale,
-            "attempt {} was answered {late:?} while {} was out",
-            first.attempt,
-            second.attempt
-        );
-        let right = acknowledge(&client, &queue, second).await?;
-        promise!(right == Acked::Acked, "the attempt that was out was answered {right:?}");
-        Ok(())
-    });
+    run_with_fault_injection(
+        "an_ack_is_stale_after_its_item_was_redelivered",
+        Layout::plain(1, 1),
+        &[],
+        async |site| {
+            let client = site.cluster().client_with_room("consumer", ROOM).await?;
+            let queue = format!("rooms/{ROOM}/queues/fenced");
+            let items = vec![NewItem { body: "work".into(), ..Default::default() }];
+            client.send_items(SendItemsRequest { parent: queue.clone(), items, ..Default::default() }).await?;
+            let first = receive(&client, &queue, 1).await?;
+            let second = receive(&client, &queue, 600).await?;
+            let (first, second) = (first.id.context("an id")?, second.id.context("an id")?);
+            ensure!(first.item == second.item && first.attempt < second.attempt, "{first:?}, then {second:?}");
+            let late = acknowledge(&client, &queue, first).await?;
+            promise!(
+                late == Acked::Stale,
+                "attempt {} was answered {late:?} while {} was out",
+                first.attempt,
+                second.attempt
+            );
+            let right = acknowledge(&client, &queue, second).await?;
+            promise!(right == Acked::Acked, "the attempt that was out was answered {right:?}");
+            Ok(())
+        },
+    );
 }
 
 /// Receives the next delivery, waiting for an earlier lease to expire if necessary.
@@ -144,7 +149,7 @@ fn a_replica_without_a_majority_answers_no_read() {
     /// Time for which the test keeps sending reads to the only running host. The period begins while the host is still
     /// starting. Once the host is up, it refuses each read immediately.
     const ASKED_FOR: Duration = Duration::from_secs(4);
-    with_faults("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
+    run_with_fault_injection("a_replica_without_a_majority_answers_no_read", plain(), &NO_BUG, async |site| {
         let receipts = Receipts::open(site.cluster(), ROOM).await?;
         let claims = claims(site).await?;
         let leader = site.cluster().leader_of(ROOM).await?;
@@ -205,24 +210,29 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
 #[test]
 fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
-    with_faults("a_restarted_leader_does_not_resume_leading_in_its_old_term", plain(), &slow, async |site| {
-        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        receipts.send(5).await?;
-        let leader = site.cluster().leader_of(ROOM).await?;
-        let before = terms_led(&site.cluster().host_log(leader))?;
-        let last = *before.last().with_context(|| format!("host {leader} leads and has not logged it"))?;
-        site.kill_host(leader)?;
-        let lived = site.cluster().host_log(leader).len();
-        site.start_host(leader)?;
-        receipts.send(5).await?;
-        let after = terms_led(&site.cluster().host_log(leader)[lived..])?;
-        promise!(after.iter().all(|term| *term > last), "a leader of term {last} was restarted and led {after:?}");
-        receipts.settle(&[]).await
-    });
+    run_with_fault_injection(
+        "a_restarted_leader_does_not_resume_leading_in_its_old_term",
+        plain(),
+        &slow,
+        async |site| {
+            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+            receipts.send(5).await?;
+            let leader = site.cluster().leader_of(ROOM).await?;
+            let before = parse_terms_as_leader(&site.cluster().host_log(leader))?;
+            let last = *before.last().with_context(|| format!("host {leader} leads and has not logged it"))?;
+            site.kill_host(leader)?;
+            let lived = site.cluster().host_log(leader).len();
+            site.start_host(leader)?;
+            receipts.send(5).await?;
+            let after = parse_terms_as_leader(&site.cluster().host_log(leader)[lived..])?;
+            promise!(after.iter().all(|term| *term > last), "a leader of term {last} was restarted and led {after:?}");
+            receipts.settle(&[]).await
+        },
+    );
 }
 
 /// Returns the terms in which a host led the shard, parsed from its log output.
-fn terms_led(log: &str) -> Result<Vec<u64>> {
+fn parse_terms_as_leader(log: &str) -> Result<Vec<u64>> {
     let lines = log.lines().filter(|line| line.contains(": leading "));
     let term = |line: &str| {
         let (_, term) = line.split_once("term=").with_context(|| format!("no term in {line}"))?;
@@ -235,19 +245,24 @@ fn terms_led(log: &str) -> Result<Vec<u64>> {
 /// Catches the planted bug that drops the last log entry when the log is opened.
 #[test]
 fn the_last_entry_survives_a_power_cut_of_all_hosts() {
-    with_faults("the_last_entry_survives_a_power_cut_of_all_hosts", layout_with_disk_images(), &NO_BUG, async |site| {
-        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        receipts.send(20).await?;
-        let all = [0, 1, 2];
-        // Cut the power of all hosts. The state machine's writes are not synced, so afterwards the last item exists
-        // only in the Raft log.
-        site.cut_power(&all)?;
-        for host in all {
-            site.enable_planted_bug(host);
-            site.start_host(host)?;
-        }
-        receipts.settle(&[]).await
-    });
+    run_with_fault_injection(
+        "the_last_entry_survives_a_power_cut_of_all_hosts",
+        layout_with_disk_images(),
+        &NO_BUG,
+        async |site| {
+            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+            receipts.send(20).await?;
+            let all = [0, 1, 2];
+            // Cut the power of all hosts. The state machine's writes are not synced, so afterwards the last item exists
+            // only in the Raft log.
+            site.cut_power(&all)?;
+            for host in all {
+                site.enable_planted_bug(host);
+                site.start_host(host)?;
+            }
+            receipts.settle(&[]).await
+        },
+    );
 }
 
 /// Catches the planted bug that installs a snapshot which was corrupted in transit.
@@ -282,7 +297,7 @@ fn a_snapshot_corrupted_in_transit_is_refused() {
         receipts.send(PLAIN).await?;
         // Keep sending until the other hosts have purged the log entries that the stopped host is missing. The purge
         // can take a while: the leader first waits for its last append request to the stopped host to fail.
-        while !have_purged_past(site.cluster(), &[0, 1], end).await? {
+        while !have_purged_log_beyond(site.cluster(), &[0, 1], end).await? {
             receipts.send(1).await?;
         }
         tampering.change(CHANGED);

@@ -175,7 +175,7 @@ async fn data_survives_a_restart_and_a_host_of_another_cluster_refuses_the_folde
 
         let other_count = refusal(&["dev", "--data", data_flag, "--hosts", "1"], &[]).await?;
         says(&other_count, &["holds a cluster of 3 hosts", "--hosts is 1", "--hosts 3"])?;
-        check_other_cluster_refuses_folder(&data).await?;
+        check_folder_is_refused_with_other_cluster_settings(&data).await?;
 
         let dev = Dev::start(&["--data", data_flag]).await?;
         says(&dev.run(&["rooms", "get", "kept"]).await?, &["colour", "green"])?;
@@ -189,7 +189,7 @@ async fn data_survives_a_restart_and_a_host_of_another_cluster_refuses_the_folde
 
 /// Checks that a host refuses to start on a data folder if its cluster settings differ from the folder's. `data` is the
 /// folder of a stopped `conclave dev` cluster.
-async fn check_other_cluster_refuses_folder(data: &Path) -> Result<()> {
+async fn check_folder_is_refused_with_other_cluster_settings(data: &Path) -> Result<()> {
     let plan: Value = serde_json::from_str(&std::fs::read_to_string(data.join("dev.json"))?)?;
     let token = plan["cluster_token"].as_str().context("a token")?;
     let hosts: Vec<&str> = plan["hosts"].as_array().context("hosts")?.iter().filter_map(Value::as_str).collect();

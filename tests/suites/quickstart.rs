@@ -89,7 +89,7 @@ async fn run_and_collect_output_lines(mut shell: Command, environment: &[(&str, 
 
 /// Runs a block of commands in bash as if typed interactively, and returns the output lines. No process that the block
 /// starts outlives the bash process.
-async fn type_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
+async fn run_block_in_bash(block: &str, environment: &[(&str, String)]) -> Result<Vec<String>> {
     const AS_A_PERSON: &str = "set -em; shopt -s expand_aliases; alias conclave='setpriv --pdeathsig KILL conclave'";
     let (folder, block) = (TempDir::new()?, replace_ports_with_free_ones(block)?);
     let mut bash = Command::new("bash");
@@ -148,7 +148,7 @@ fn start_cluster(program: &Path) -> Result<Cluster> {
 
 /// Starts a cluster from the binary `program`, and runs all commands of the documentation page at `path` with the same
 /// binary.
-async fn run_commands_of_page(path: &str, program: &Path) -> Result<()> {
+async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
@@ -182,7 +182,7 @@ async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Clus
             }
             typed += 1;
             let lines = match is_block {
-                true => type_in_bash(command, &environment).await,
+                true => run_block_in_bash(command, &environment).await,
                 false => run_shell_command(command, &environment).await,
             };
             printed.extend(lines.with_context(|| format!("{path}: `{command}`"))?);
@@ -197,12 +197,12 @@ async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Clus
 
 #[tokio::test]
 async fn the_readme_commands_print_the_documented_output() -> Result<()> {
-    within(run_commands_of_page("README.md", &binary()?)).await
+    within(run_commands_of_docs_page("README.md", &binary()?)).await
 }
 
 #[tokio::test]
 async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
-    within(run_commands_of_page("docs/quickstart.md", &binary()?)).await
+    within(run_commands_of_docs_page("docs/quickstart.md", &binary()?)).await
 }
 
 #[tokio::test]
@@ -245,14 +245,14 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
     held.sort();
     ensure!(held == ["LICENSE", "README.md", "conclave"], "the archive holds {held:?}");
     let program = unpacked.join("conclave");
-    within(run_commands_of_page("docs/quickstart.md", &program)).await?;
+    within(run_commands_of_docs_page("docs/quickstart.md", &program)).await?;
 
     let root = folder.path().join("root");
     let mut dpkg = Command::new("dpkg-deb");
     dpkg.args(["--extract", package]).arg(&root);
     run_and_collect_output_lines(dpkg, &[]).await.context("dpkg-deb")?;
     for role in ["host", "gateway"] {
-        within(check_service(&root, role)).await.with_context(|| format!("conclave-{role}.service"))?;
+        within(check_systemd_unit(&root, role)).await.with_context(|| format!("conclave-{role}.service"))?;
     }
     let is_same = std::fs::read(root.join("usr/bin/conclave"))? == std::fs::read(program)?;
     ensure!(is_same, "the Debian package has another program than the archive");
@@ -260,7 +260,7 @@ async fn the_quick_start_works_with_the_packaged_binary() -> Result<()> {
 }
 
 /// Checks that a systemd unit's command names an installed binary and a configuration that the binary accepts.
-async fn check_service(root: &Path, role: &str) -> Result<()> {
+async fn check_systemd_unit(root: &Path, role: &str) -> Result<()> {
     let below_root = |path: &str| format!("{}{path}", root.display());
     let unit = std::fs::read_to_string(root.join(format!("usr/lib/systemd/system/conclave-{role}.service")))?;
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).context("no command")?;

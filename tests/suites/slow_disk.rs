@@ -7,7 +7,7 @@ use bytes::Bytes;
 use conclave_client::Client;
 use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::faults::with_faults;
+use conclave_tests::faults::run_with_fault_injection;
 use conclave_tests::site::Layout;
 use conclave_tests::status;
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ fn slow_disks_cause_no_election_and_no_failed_send() {
     let switch = switches.path().join("slow");
     let point = format!("log-synced:{SLOWER_MS}:{}", switch.display());
     let name = "slow_disks_cause_no_election_and_no_failed_send";
-    with_faults(name, Layout::plain(3, 4), &[("CONCLAVE_SLOW_POINT", &point)], async |site| {
+    run_with_fault_injection(name, Layout::plain(3, 4), &[("CONCLAVE_SLOW_POINT", &point)], async |site| {
         let client = site.cluster().client_with_room("sender", ROOM).await?;
         send(&client, Instant::now()).await?;
         // Wait until every shard has elected its first leader.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use conclave_tests::alone::{lose_leader, with_cluster};
+use conclave_tests::alone::{kill_and_restart_leader, with_cluster};
 use conclave_tests::progress::Progress;
 use conclave_tests::trace::{self, Text, Trace};
-use conclave_tests::typist::type_and_rebuild;
+use conclave_tests::typist::send_edits_and_rebuild_text;
 
 /// Maximum time that clients may be blocked during a failover.
 const LONGEST_GAP: Duration = Duration::from_secs(3);
@@ -26,10 +26,17 @@ async fn an_editing_trace_sent_through_a_queue_survives_a_leader_kill() {
         let count = transactions.len() as u64;
         let client = cluster.lock().await.client_with_room("author", "paper").await?;
         let (sent, acked) = (Arc::new(Progress::begin()), Arc::new(Progress::begin()));
-        let typing =
-            type_and_rebuild(&client, "paper", "edits", Arc::new(transactions), 3, sent.clone(), acked.clone());
+        let typing = send_edits_and_rebuild_text(
+            &client,
+            "paper",
+            "edits",
+            Arc::new(transactions),
+            3,
+            sent.clone(),
+            acked.clone(),
+        );
         // Kill the leader halfway through the sends, while the consumers lag behind.
-        let losing = lose_leader(cluster.clone(), "paper", &sent, count / 2);
+        let losing = kill_and_restart_leader(cluster.clone(), "paper", &sent, count / 2);
         let (text, ()) = tokio::try_join!(typing, losing)?;
         report("sends", &sent)?;
         report("acknowledgements", &acked)?;
@@ -59,13 +66,14 @@ async fn sixty_four_sessions_each_keep_their_send_order_despite_a_leader_kill() 
             async move {
                 let (sent, acked) = (Arc::new(Progress::begin()), Arc::new(Progress::begin()));
                 let queue = format!("edits-{index}");
-                let typed = type_and_rebuild(&client, "papers", &queue, transactions, 1, sent, acked.clone());
+                let typed =
+                    send_edits_and_rebuild_text(&client, "papers", &queue, transactions, 1, sent, acked.clone());
                 let watching = forward(&acked, &all, EDITS as u64);
                 let (text, ()) = tokio::try_join!(typed, watching)?;
                 Ok::<_, anyhow::Error>((index, text, acked.longest_gap()))
             }
         });
-        let losing = lose_leader(cluster.clone(), "papers", &all, (SESSIONS * EDITS / 2) as u64);
+        let losing = kill_and_restart_leader(cluster.clone(), "papers", &all, (SESSIONS * EDITS / 2) as u64);
         let (typed, ()) = tokio::try_join!(futures::future::try_join_all(typing), losing)?;
         let mut longest = (Duration::ZERO, Duration::ZERO);
         for (index, text, gap) in typed {

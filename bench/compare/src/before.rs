@@ -17,7 +17,7 @@ pub const RATE: Target = Target::AtLeast(0.95);
 pub const LATENCY: Target = Target::AtMost(1.05);
 
 /// True if Conclave is compared with an earlier build instead of with other systems.
-pub fn is_comparison_requested() -> bool {
+pub fn is_comparing_with_earlier_build() -> bool {
     std::env::var_os(VARIABLE).is_some()
 }
 

@@ -33,8 +33,12 @@ pub async fn work(cluster: &impl Cluster, work: Work) -> Result<Round> {
 }
 
 /// Measures one round in which each client keeps `window` sends in flight.
-pub async fn send_round<S: Sender + 'static>(clients: Vec<S>, window: usize, processes: Processes) -> Result<Round> {
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+pub async fn measure_send_round<S: Sender + 'static>(
+    clients: Vec<S>,
+    window: usize,
+    processes: Processes,
+) -> Result<Round> {
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let send = |mut client: S| {
         let tally = tally.clone();
         tokio::spawn(async move { closed(&mut client, window, tally).await })
@@ -94,7 +98,7 @@ impl Share {
 }
 
 /// Measures one round in which the consumers drain a queue that holds `items` items.
-pub async fn receive_round<C: Future<Output = Result<Share>> + Send + 'static>(
+pub async fn measure_receive_round<C: Future<Output = Result<Share>> + Send + 'static>(
     consumers: impl IntoIterator<Item = impl FnOnce(Share) -> C>,
     items: usize,
     processes: Processes,

@@ -104,7 +104,7 @@ impl Works {
 /// Builds the result row that compares Conclave with another system on one workload. The row holds the ratio of their
 /// results, and the target for that ratio if there is one.
 fn ratio(place: usize, work: Work, ours: &Works, peer: &Works) -> Row {
-    let (what, ratios) = if work.is_sequential() {
+    let (what, ratios) = if work.has_one_send_in_flight() {
         ("p50", Ratios::of(ours.rounds(place).map(p50_ms), peer.rounds(place).map(p50_ms)))
     } else {
         ("rate", Ratios::of(ours.rounds(place).map(Round::rate), peer.rounds(place).map(Round::rate)))
@@ -144,13 +144,13 @@ fn figures(place: usize, work: Work, turns: &Works) -> Vec<Row> {
         turns.disturbance(place)
     );
     let mut rows = vec![Row::new(title, &config, round.rate(), "op/s").latency(&round.latency_us).detail(detail)];
-    if work.is_sequential() {
+    if work.has_one_send_in_flight() {
         rows.push(Row::new(&format!("{title}: p50"), &config, p50_ms(&round), "ms"));
     }
-    rows.extend(round.processor_costs(title, &config, &Budget::default()));
-    rows.extend(round.disk_costs(title, &config));
+    rows.extend(round.cpu_cost_rows(title, &config, &Budget::default()));
+    rows.extend(round.disk_cost_rows(title, &config));
     if matches!(turns.system, System::Ours | System::Before) {
-        rows.extend(round.store_costs(title, &config, &Budget::default()));
+        rows.extend(round.storage_cost_rows(title, &config, &Budget::default()));
     }
     let (name, version, fsync) = (turns.system.name(), turns.system.version(), turns.system.fsync());
     rows.into_iter().map(|row| row.of(name, &version, fsync)).collect()

@@ -44,7 +44,7 @@ With CONCLAVE_BENCH_BEFORE=<binary>, `nats` and `yjs` do their works beside that
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_default();
-    match stop::unless_stopped(run(&what)).await {
+    match stop::run_unless_interrupted(run(&what)).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -55,7 +55,7 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let is_sustained = what == "nats" && std::env::args().nth(2).is_some_and(|group| group == "sustained");
-    if before::is_comparison_requested() {
+    if before::is_comparing_with_earlier_build() {
         before::binary()?;
         let is_supported = !is_sustained && matches!(what, "nats" | "yjs");
         ensure!(is_supported, "only `nats` and `yjs` compare with an earlier build\n\n{USAGE}");
@@ -67,14 +67,14 @@ async fn run(what: &str) -> Result<()> {
         return Ok(());
     }
     let rows = match what {
-        "nats" if before::is_comparison_requested() => comparison::run(&[System::Before]).await?,
+        "nats" if before::is_comparing_with_earlier_build() => comparison::run(&[System::Before]).await?,
         "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         "etcd" => state::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,
         _ => bail!("there is no comparison `{what}`\n\n{USAGE}"),
     };
-    let name = if before::is_comparison_requested() { format!("{what}-before") } else { what.to_owned() };
+    let name = if before::is_comparing_with_earlier_build() { format!("{what}-before") } else { what.to_owned() };
     let path = report::publish(Path::new(RESULTS), &name, &rows)?;
     println!("\n{}\n{}", report::machine(), path.display());
     Ok(())

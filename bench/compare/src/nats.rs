@@ -25,7 +25,7 @@ use futures::{FutureExt, StreamExt};
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
+use crate::cluster::{Cluster, Share, fill, measure_receive_round, measure_send_round};
 use crate::servers::{SERVERS, ensure_running, listens, processes, start};
 
 /// Environment variable with the path of the NATS server binary, which `cargo xtask bench nats` builds.
@@ -160,7 +160,7 @@ impl Cluster for Nats {
         for _ in 0..clients {
             publishers.push(Publisher::new(self.connect(leader).await?, queue));
         }
-        send_round(publishers, window, processes(&self.servers, leader)?).await
+        measure_send_round(publishers, window, processes(&self.servers, leader)?).await
     }
 
     async fn receive(&self, queue: &str) -> Result<Round> {
@@ -173,7 +173,7 @@ impl Cluster for Nats {
             let consumer = jetstream::new(client.clone()).get_consumer_from_stream(CONSUMER, queue).await?;
             consumers.push(move |share| consume(client, consumer, share));
         }
-        receive_round(consumers, items, processes(&self.servers, leader)?).await
+        measure_receive_round(consumers, items, processes(&self.servers, leader)?).await
     }
 }
 

@@ -31,7 +31,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Share, fill, receive_round, send_round};
+use crate::cluster::{Cluster, Share, fill, measure_receive_round, measure_send_round};
 use crate::servers::{KILL_WITH_PARENT, SERVERS, ensure_running, listens, processes, start};
 
 /// Install directory of the Debian package. The server is in a subfolder named after its version.
@@ -111,7 +111,7 @@ impl RabbitMq {
         arguments.insert("x-queue-type".into(), AMQPValue::LongString("quorum".into()));
         arguments.insert("x-quorum-initial-group-size".into(), AMQPValue::LongInt(SERVERS as i32));
         channel.queue_declare(name.into(), QueueDeclareOptions::durable(), arguments).await?;
-        eventually("a queue on three nodes", || async { self.surroundings.check_queue(name) }).await
+        eventually("a queue on three nodes", || async { self.surroundings.ensure_queue_is_on_all_nodes(name) }).await
     }
 }
 
@@ -175,7 +175,7 @@ impl NodeEnvironment {
     }
 
     /// Fails unless the queue's leader reports that all nodes are online and have a replica of the queue.
-    fn check_queue(&self, name: &str) -> Result<()> {
+    fn ensure_queue_is_on_all_nodes(&self, name: &str) -> Result<()> {
         let [program, bound @ ..] = KILL_WITH_PARENT;
         let mut command = Command::new(program);
         command.args(bound).arg(self.programs.join("rabbitmqctl")).args([
@@ -217,7 +217,7 @@ impl Cluster for RabbitMq {
         for _ in 0..clients {
             publishers.push(Publisher::new(self.connect().await?, queue).await?);
         }
-        send_round(publishers, window, processes(&self.nodes, LEADER)?).await
+        measure_send_round(publishers, window, processes(&self.nodes, LEADER)?).await
     }
 
     async fn receive(&self, queue: &str) -> Result<Round> {
@@ -231,7 +231,7 @@ impl Cluster for RabbitMq {
             let queue = ShortString::from(queue);
             consumers.push(move |share| consume(connection, channel, queue, share));
         }
-        receive_round(consumers, items, processes(&self.nodes, LEADER)?).await
+        measure_receive_round(consumers, items, processes(&self.nodes, LEADER)?).await
     }
 }
 

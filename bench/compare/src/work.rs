@@ -81,7 +81,7 @@ impl Work {
 
     /// True if the workload has a single client that waits for each reply. For this workload the systems are compared
     /// by latency instead of rate.
-    pub fn is_sequential(self) -> bool {
+    pub fn has_one_send_in_flight(self) -> bool {
         matches!(self, Work::Send { clients: 1, window: 1 })
     }
 
@@ -98,9 +98,9 @@ impl Work {
     /// Returns the target for the ratio of Conclave's result to that of `peer`.
     pub fn gate(self, peer: System) -> Option<Target> {
         match (peer, self) {
-            (System::Before, work) => Some(if work.is_sequential() { before::LATENCY } else { before::RATE }),
+            (System::Before, work) => Some(if work.has_one_send_in_flight() { before::LATENCY } else { before::RATE }),
             (System::Nats(Fsync::ServerDefault), Work::Receive) => Some(Target::AtLeast(1.5)),
-            (System::Nats(Fsync::ServerDefault), work) if !work.is_sequential() => Some(Target::AtLeast(1.0)),
+            (System::Nats(Fsync::ServerDefault), work) if !work.has_one_send_in_flight() => Some(Target::AtLeast(1.0)),
             (System::RabbitMq, Work::Send { clients: 1, window: 1 }) => Some(Target::AtMost(1.0)),
             (System::RabbitMq, Work::Send { .. }) => Some(Target::AtLeast(4.0)),
             _ => None,

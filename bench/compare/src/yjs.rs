@@ -62,7 +62,7 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     }
     let asked = if groups.is_empty() { GROUPS.map(str::to_owned).to_vec() } else { groups.to_vec() };
     let setting = Setting { kit: Kit::find()?, paper: Paper::load()?, asked };
-    let order = if before::is_comparison_requested() {
+    let order = if before::is_comparing_with_earlier_build() {
         vec![System::Before, System::Ours]
     } else {
         vec![System::Hocuspocus, System::Ours, System::YWebsocket]
@@ -77,7 +77,9 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
 async fn turn(system: System, setting: &Setting) -> Result<Turn> {
     match system {
         System::Hocuspocus => Box::pin(setting.works(system, &Peer::hocuspocus(&setting.kit).await?)).await,
-        System::YWebsocket => Box::pin(setting.works(system, &Peer::y_websocket(&setting.kit).await?)).await,
+        System::YWebsocket => {
+            Box::pin(setting.works(system, &Peer::start_y_websocket_server(&setting.kit).await?)).await
+        }
         System::Ours => Box::pin(setting.ours(Bench::start().await?)).await,
         System::Before => Box::pin(setting.ours(Bench::start_with_binary(before::binary()?).await?)).await,
     }

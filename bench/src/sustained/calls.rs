@@ -85,7 +85,7 @@ impl Calls {
 
     /// Counts a call that the client abandoned. Records the time waited so far as the call's latency, although the true
     /// latency would be longer.
-    pub fn give_up(&mut self, waited: Duration) {
+    pub fn record_abandoned_call(&mut self, waited: Duration) {
         self.unsent += 1;
         self.record(waited);
     }
@@ -131,7 +131,7 @@ impl Calls {
         self.latency_us.value_at_quantile(quantile) as f64 / 1e3
     }
 
-    pub fn longest_ms(&self) -> f64 {
+    pub fn max_latency_ms(&self) -> f64 {
         self.latency_us.max() as f64 / 1e3
     }
 
@@ -175,7 +175,7 @@ where
                 let delay = delay.max(SHORTEST_DELAY);
                 if Instant::now() + delay >= until {
                     answered();
-                    calls.lock().give_up(due.elapsed());
+                    calls.lock().record_abandoned_call(due.elapsed());
                     return None;
                 }
                 sleep(delay).await;
@@ -217,7 +217,7 @@ mod tests {
         let overloaded = Failure::Overloaded(Duration::from_millis(300));
         let calls = outcome([Err(overloaded), Ok(())], Duration::from_secs(10)).await;
         assert_eq!((calls.acknowledged, calls.overloaded, calls.unsent), (1, 1, 0));
-        assert!(calls.longest_ms() >= 300.0, "{}", calls.longest_ms());
+        assert!(calls.max_latency_ms() >= 300.0, "{}", calls.max_latency_ms());
         assert!(calls.response_time_ms(1.0) >= 300.0, "{}", calls.response_time_ms(1.0));
     }
 

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep_until};
 use super::calls::{Calls, Failure, call};
 use super::work::Batch;
 use crate::load::Bodies;
-use crate::open_loop::sleep_coarsely_until;
+use crate::open_loop::sleep_until_with_minimum_duration;
 
 /// Time between two lines of progress, and between two points of the plot.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -71,7 +71,7 @@ impl fmt::Display for Interval {
             "p50 {:6.1} ms, p99 {:7.1} ms, longest {:7.1} ms",
             calls.ms(0.5),
             calls.ms(0.99),
-            calls.longest_ms()
+            calls.max_latency_ms()
         )?;
         write!(f, " ({:.0} and {:.0} from their start)", calls.response_time_ms(0.99), calls.response_time_ms(1.0))?;
         write!(f, ", {}", calls.troubles())
@@ -99,7 +99,7 @@ impl Phase {
         let items = self.rate() * batch.items as f64;
         let mib = self.rate() * batch.bytes() as f64 / (1 << 20) as f64;
         let calls = &self.calls;
-        format!("{items:.0} items/s, {mib:.1} MiB/s; longest {:.0} ms; {}", calls.longest_ms(), calls.troubles())
+        format!("{items:.0} items/s, {mib:.1} MiB/s; longest {:.0} ms; {}", calls.max_latency_ms(), calls.troubles())
     }
 }
 
@@ -145,7 +145,7 @@ pub async fn run<S: BatchSender>(
         let client = tokio::select! {
             client = running.join_next() => client,
             () = sleep_until(last + INTERVAL) => {
-                let reason = watch(phase.close_interval(&shared, begun, &mut last)).break_value();
+                let reason = watch(phase.finish_reporting_interval(&shared, begun, &mut last)).break_value();
                 if reason.is_some() && phase.ended_early.is_none() {
                     phase.ended_early = reason;
                     *shared.until.lock() = Instant::now();
@@ -160,7 +160,7 @@ pub async fn run<S: BatchSender>(
     }
     if !shared.calls.lock().latency_us.is_empty() || phase.intervals.is_empty() {
         // The `watch` callback can ask to end the phase. The phase is already over, so ignore its answer.
-        let _ = watch(phase.close_interval(&shared, begun, &mut last));
+        let _ = watch(phase.finish_reporting_interval(&shared, begun, &mut last));
     }
     phase.seconds = begun.elapsed().as_secs_f64();
     if let Some(pacer) = pacer {
@@ -172,7 +172,7 @@ pub async fn run<S: BatchSender>(
 }
 
 impl Phase {
-    fn close_interval(&mut self, shared: &Shared, begun: Instant, last: &mut Instant) -> &Interval {
+    fn finish_reporting_interval(&mut self, shared: &Shared, begun: Instant, last: &mut Instant) -> &Interval {
         let calls = std::mem::take(&mut *shared.calls.lock());
         self.calls.add(&calls);
         let now = Instant::now();
@@ -187,7 +187,7 @@ async fn send<S: BatchSender>(client: S, mut bodies: Bodies, mut starts: Starts,
     while let Some(due) = starts.next(&shared).await {
         let last = shared.until() + CATCH_UP;
         if Instant::now() >= last {
-            shared.calls.lock().give_up(due.elapsed());
+            shared.calls.lock().record_abandoned_call(due.elapsed());
             continue;
         }
         let items: Vec<Bytes> = (0..shared.batch.items).map(|_| bodies.take()).collect();
@@ -230,8 +230,8 @@ fn starts(pace: Pace, clients: usize, begun: Instant, shared: &Arc<Shared>) -> R
 /// `MAX_BEHIND` calls behind its schedule.
 fn schedule_call_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Instant>], shared: &Shared) {
     for index in 0.. {
-        let due = begun + due_after(index, rate);
-        sleep_coarsely_until(due.min(shared.until()));
+        let due = begun + scheduled_offset_of_call(index, rate);
+        sleep_until_with_minimum_duration(due.min(shared.until()));
         if due >= shared.until() || clients[index as usize % clients.len()].try_send(due).is_err() {
             return;
         }
@@ -239,7 +239,7 @@ fn schedule_call_starts(rate: f64, begun: Instant, clients: &[mpsc::Sender<Insta
 }
 
 /// Returns the scheduled time of call `index`, relative to the start of the phase.
-fn due_after(index: u64, rate: f64) -> Duration {
+fn scheduled_offset_of_call(index: u64, rate: f64) -> Duration {
     Duration::from_secs_f64(index as f64 / rate)
 }
 
@@ -249,9 +249,9 @@ mod tests {
 
     #[test]
     fn call_schedule_does_not_drift_over_an_hour() {
-        assert_eq!(due_after(0, 700.0), Duration::ZERO);
-        assert_eq!(due_after(7, 700.0), Duration::from_millis(10));
-        assert_eq!(due_after(3_600 * 700, 700.0), Duration::from_secs(3_600));
+        assert_eq!(scheduled_offset_of_call(0, 700.0), Duration::ZERO);
+        assert_eq!(scheduled_offset_of_call(7, 700.0), Duration::from_millis(10));
+        assert_eq!(scheduled_offset_of_call(3_600 * 700, 700.0), Duration::from_secs(3_600));
     }
 
     /// A sender that takes one second per batch.
@@ -285,7 +285,7 @@ mod tests {
         send(Slow, Bodies::incompressible(8), Starts::Paced(dues), shared.clone()).await;
         let calls = shared.calls.lock();
         assert_eq!(calls.acknowledged, 2);
-        assert!(calls.longest_ms() >= 2_000.0, "{}", calls.longest_ms());
+        assert!(calls.max_latency_ms() >= 2_000.0, "{}", calls.max_latency_ms());
         assert!((1_000.0..1_100.0).contains(&calls.response_time_ms(1.0)), "{}", calls.response_time_ms(1.0));
     }
 

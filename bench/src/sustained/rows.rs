@@ -50,7 +50,7 @@ impl Measured {
                 "; consumed {:.1}%, acks: p99 {:.0} ms, longest {:.0} ms, {}",
                 100.0 * *items as f64 / sent.max(1) as f64,
                 acks.ms(0.99),
-                acks.longest_ms(),
+                acks.max_latency_ms(),
                 acks.troubles()
             );
         }
@@ -73,7 +73,7 @@ impl Measured {
         };
         vec![
             gate("p99", calls.ms(0.99), "ms", P99_MS),
-            gate("longest", calls.longest_ms(), "ms", LONGEST_MS),
+            gate("longest", calls.max_latency_ms(), "ms", LONGEST_MS),
             gate("p99 from the start of a call", calls.response_time_ms(0.99), "ms", P99_MS),
             gate("longest from the start of a call", calls.response_time_ms(1.0), "ms", LONGEST_MS),
             gate("elections", loaded.elections as f64, "", 0.0),

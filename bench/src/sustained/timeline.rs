@@ -57,7 +57,7 @@ impl Panel {
             lines: [
                 ("p50", line(|interval| interval.calls.ms(0.5))),
                 ("p99", line(|interval| interval.calls.ms(0.99))),
-                ("longest", line(|interval| interval.calls.longest_ms())),
+                ("longest", line(|interval| interval.calls.max_latency_ms())),
                 ("longest from its start", line(|interval| interval.calls.response_time_ms(1.0))),
             ],
         }

@@ -101,18 +101,18 @@ fn sample(hosts: &[Host], disk: &Path) -> Result<Sample> {
     for host in hosts {
         let memory_mib = resident_mib(host.pid).context("a host has ended")?;
         sample.memory_mib = sample.memory_mib.max(memory_mib);
-        sample.sst_files = sample.sst_files.max(sst_files(&host.data));
+        sample.sst_files = sample.sst_files.max(count_sst_files(&host.data));
     }
     Ok(sample)
 }
 
 /// Counts the SST files under a folder. Files and folders deleted during the scan are skipped.
-fn sst_files(folder: &Path) -> usize {
+fn count_sst_files(folder: &Path) -> usize {
     let mut files = 0;
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
         if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            files += sst_files(&path);
+            files += count_sst_files(&path);
         } else if path.extension().is_some_and(|extension| extension == "sst") {
             files += 1;
         }

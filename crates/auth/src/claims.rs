@@ -176,12 +176,12 @@ impl Claims {
     }
 
     /// Scope `queues.send`.
-    pub fn may_send(&self, queue: &QueueName) -> bool {
+    pub fn may_send_to_queue(&self, queue: &QueueName) -> bool {
         self.rights.admin || self.rights.queues.send.hold(queue)
     }
 
     /// Scope `queues.receive`.
-    pub fn may_receive(&self, queue: &QueueName) -> bool {
+    pub fn may_receive_from_queue(&self, queue: &QueueName) -> bool {
         self.rights.admin || self.rights.queues.receive.hold(queue)
     }
 
@@ -211,7 +211,7 @@ impl Claims {
     }
 
     /// True if the claims grant the scope `sync` (access to documents) for this path.
-    pub fn may_open(&self, path: &DocumentPath) -> bool {
+    pub fn may_open_document(&self, path: &DocumentPath) -> bool {
         self.rights.admin || self.rights.sync.access(path.as_str()).is_some()
     }
 
@@ -222,27 +222,27 @@ impl Claims {
 
     /// True if the claims allow changing the document at this path (scope `sync`). The same permission covers creating,
     /// renaming and deleting the document.
-    pub fn may_edit(&self, path: &DocumentPath) -> bool {
+    pub fn may_edit_document(&self, path: &DocumentPath) -> bool {
         self.rights.admin || self.rights.sync.access(path.as_str()) == Some(Access::Edit)
     }
 
     /// True if the claims allow reading the key-value entry with this key (scope `state`).
-    pub fn may_read_entry(&self, key: &EntryKey) -> bool {
+    pub fn may_read_state_entry(&self, key: &EntryKey) -> bool {
         self.rights.admin || self.rights.state.access(key.as_str()).is_some()
     }
 
     /// True if the claims allow writing the key-value entry with this key (scope `state`).
-    pub fn may_write_entry(&self, key: &EntryKey) -> bool {
+    pub fn may_write_state_entry(&self, key: &EntryKey) -> bool {
         self.rights.admin || self.rights.state.access(key.as_str()) == Some(Access::Edit)
     }
 
     /// True if the claims allow reading all key-value entries whose keys start with this prefix (scope `state`).
-    pub fn may_read_prefix(&self, prefix: &KeyPrefix) -> bool {
+    pub fn may_read_state_entries_with_prefix(&self, prefix: &KeyPrefix) -> bool {
         self.rights.admin || self.rights.state.grants_all_paths_under(prefix.as_str())
     }
 
     /// True if the claims allow reading at least one key of a room's key-value store (scope `state`).
-    pub fn may_read_any_entry(&self) -> bool {
+    pub fn may_read_any_state_entry(&self) -> bool {
         self.rights.admin || self.rights.state.grants_any_path()
     }
 }
@@ -351,20 +351,22 @@ mod tests {
         let queue = "jobs".parse().expect("a queue");
         let nothing = claims(AccessibleRooms::All, Rights::default());
         assert!(!nothing.may_read_rooms() && !nothing.may_write_rooms() && !nothing.may_list_rooms());
-        assert!(!nothing.may_send(&queue) && !nothing.may_receive(&queue) && !nothing.may_list_queues());
+        assert!(
+            !nothing.may_send_to_queue(&queue) && !nothing.may_receive_from_queue(&queue) && !nothing.may_list_queues()
+        );
         assert!(!nothing.may_broadcast() && !nothing.may_list_participants());
         assert!(!nothing.may_send_messages() && !nothing.may_read_messages());
-        assert!(!nothing.may_open(&path("notes/a")) && !nothing.may_edit(&path("notes/a")));
+        assert!(!nothing.may_open_document(&path("notes/a")) && !nothing.may_edit_document(&path("notes/a")));
     }
 
     #[test]
     fn admin_has_all_rights_but_only_in_granted_rooms() {
         let (mine, other): (RoomName, RoomName) = ("mine".parse().expect("a room"), "other".parse().expect("a room"));
         let admin = claims(AccessibleRooms::One(mine.clone()), Rights::admin());
-        assert!(admin.may_write_rooms() && admin.may_send(&"jobs".parse().expect("a queue")));
+        assert!(admin.may_write_rooms() && admin.may_send_to_queue(&"jobs".parse().expect("a queue")));
         assert!(admin.may_broadcast() && admin.may_list_participants());
         assert!(admin.may_send_messages() && admin.may_read_messages());
-        assert!(admin.may_open(&path("notes/a")) && admin.may_edit(&path("notes/a")));
+        assert!(admin.may_open_document(&path("notes/a")) && admin.may_edit_document(&path("notes/a")));
         assert!(admin.covers_room(&mine) && !admin.covers_room(&other) && !admin.may_list_rooms());
     }
 
@@ -373,9 +375,9 @@ mod tests {
         let only = Queues::Only(BTreeSet::from(["jobs".parse().expect("a queue")]));
         let rights = Rights { queues: QueueRights { send: only, ..Default::default() }, ..Default::default() };
         let claims = claims(AccessibleRooms::All, rights);
-        assert!(claims.may_send(&"jobs".parse().expect("a queue")));
-        assert!(!claims.may_send(&"jobs2".parse().expect("a queue")));
-        assert!(!claims.may_receive(&"jobs".parse().expect("a queue")));
+        assert!(claims.may_send_to_queue(&"jobs".parse().expect("a queue")));
+        assert!(!claims.may_send_to_queue(&"jobs2".parse().expect("a queue")));
+        assert!(!claims.may_receive_from_queue(&"jobs".parse().expect("a queue")));
     }
 
     #[test]
@@ -391,29 +393,35 @@ mod tests {
         let claims = syncing(&[("notes/private", true), ("notes/*", false), ("*", true)]);
         for (text, edits) in [("notes/private", false), ("notes/private/a", true), ("notes/b", true), ("other", false)]
         {
-            assert_eq!((claims.may_open(&path(text)), claims.may_edit(&path(text))), (true, edits), "{text}");
+            assert_eq!(
+                (claims.may_open_document(&path(text)), claims.may_edit_document(&path(text))),
+                (true, edits),
+                "{text}"
+            );
         }
         let shadowed = syncing(&[("notes/*", true), ("notes/mine", false)]);
-        assert!(shadowed.may_open(&path("notes/mine")) && !shadowed.may_edit(&path("notes/mine")));
+        assert!(shadowed.may_open_document(&path("notes/mine")) && !shadowed.may_edit_document(&path("notes/mine")));
     }
 
     #[test]
     fn path_pattern_matches_exactly_unless_it_ends_in_a_star() {
         let claims = syncing(&[("notes", false), ("a*b", false), ("log/2*", false)]);
         for text in ["notes", "a*b", "log/2", "log/2024/x"] {
-            assert!(claims.may_edit(&path(text)), "{text}");
+            assert!(claims.may_edit_document(&path(text)), "{text}");
         }
         for text in ["notes/a", "Notes", "note", "axb", "log/1", "log"] {
-            assert!(!claims.may_open(&path(text)), "{text}");
+            assert!(!claims.may_open_document(&path(text)), "{text}");
         }
     }
 
     #[test]
     fn document_rights_can_grant_all_documents_or_none() {
         let all = claims(AccessibleRooms::All, Rights { sync: PathRights::All, ..Default::default() });
-        assert!(all.may_open(&path("a")) && all.may_edit(&path("a")) && all.may_open_any_document());
+        assert!(all.may_open_document(&path("a")) && all.may_edit_document(&path("a")) && all.may_open_any_document());
         let none = syncing(&[]);
-        assert!(!none.may_open(&path("a")) && !none.may_edit(&path("a")) && !none.may_open_any_document());
+        assert!(
+            !none.may_open_document(&path("a")) && !none.may_edit_document(&path("a")) && !none.may_open_any_document()
+        );
         assert!(syncing(&[("a", true)]).may_open_any_document());
         assert!(claims(AccessibleRooms::All, Rights::admin()).may_open_any_document());
         assert!(!claims(AccessibleRooms::All, Rights::default()).may_open_any_document());
@@ -427,11 +435,11 @@ mod tests {
     /// Returns whether the claims allow reading the key, and whether they allow writing it.
     fn entry_access(claims: &Claims, key: &str) -> (bool, bool) {
         let key = key.parse().expect("a key");
-        (claims.may_read_entry(&key), claims.may_write_entry(&key))
+        (claims.may_read_state_entry(&key), claims.may_write_state_entry(&key))
     }
 
     fn may_list(claims: &Claims, prefix: &str) -> bool {
-        claims.may_read_prefix(&prefix.parse().expect("a prefix"))
+        claims.may_read_state_entries_with_prefix(&prefix.parse().expect("a prefix"))
     }
 
     #[test]
@@ -442,7 +450,7 @@ mod tests {
             with_state_paths(&[("*", false)]),
         ] {
             assert_eq!(entry_access(&claims, "a"), (true, true));
-            assert!(may_list(&claims, "") && may_list(&claims, "a/") && claims.may_read_any_entry());
+            assert!(may_list(&claims, "") && may_list(&claims, "a/") && claims.may_read_any_state_entry());
         }
     }
 
@@ -451,7 +459,7 @@ mod tests {
         let default = claims(AccessibleRooms::All, Rights::default());
         for claims in [default, syncing(&[("*", false)]), with_state_paths(&[])] {
             assert_eq!(entry_access(&claims, "a"), (false, false));
-            assert!(!may_list(&claims, "") && !may_list(&claims, "a/") && !claims.may_read_any_entry());
+            assert!(!may_list(&claims, "") && !may_list(&claims, "a/") && !claims.may_read_any_state_entry());
         }
     }
 
@@ -476,7 +484,7 @@ mod tests {
         let claims = with_state_paths(&[("phase", false)]);
         assert_eq!(entry_access(&claims, "phase"), (true, true));
         assert_eq!(entry_access(&claims, "phase2"), (false, false));
-        assert!(claims.may_read_any_entry() && !may_list(&claims, "phase"));
+        assert!(claims.may_read_any_state_entry() && !may_list(&claims, "phase"));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct ApiScope {
+pub(crate) struct ApiGrantJson {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     rooms: Option<RoomsSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -21,9 +21,9 @@ pub(crate) struct ApiScope {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     messaging: Option<MessagingSection>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
-    sync: Option<SyncSection>,
+    sync: Option<DocumentRightsJson>,
     #[serde(skip_serializing_if = "Option::is_none", default, deserialize_with = "state_section_from_object")]
-    state: Option<StateSection>,
+    state: Option<KeyValueRightsJson>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
 }
@@ -61,16 +61,16 @@ struct MessagingSection {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct SyncSection {
+struct DocumentRightsJson {
     #[serde(default)]
     paths: Option<Vec<PathGrant>>,
 }
 
-/// Permissions on a room's key-value store, with the same fields as [`SyncSection`]. Unknown fields are rejected. If
+/// Permissions on a room's key-value store, with the same fields as [`DocumentRightsJson`]. Unknown fields are rejected. If
 /// they were ignored, a misspelled `paths` would count as absent, and an absent `paths` grants all keys.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct StateSection {
+struct KeyValueRightsJson {
     #[serde(default)]
     paths: Option<Vec<KeyGrant>>,
 }
@@ -85,7 +85,9 @@ struct KeyGrant {
 }
 
 /// Accepts only a JSON object. Serde also reads a struct from an array, and `[]` would then grant all keys.
-fn state_section_from_object<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<StateSection>, D::Error> {
+fn state_section_from_object<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<KeyValueRightsJson>, D::Error> {
     let object = Option::<serde_json::Map<String, serde_json::Value>>::deserialize(deserializer)?;
     object.map(|object| serde_json::from_value(object.into()).map_err(D::Error::custom)).transpose()
 }
@@ -104,7 +106,7 @@ fn granted() -> bool {
     true
 }
 
-impl ApiScope {
+impl ApiGrantJson {
     /// Returns the granted rights, or `None` if the grant contains an invalid queue name. Repairing or skipping the
     /// invalid name could grant more or less than the token's issuer intended.
     pub(crate) fn rights(&self) -> Option<Rights> {
@@ -141,10 +143,10 @@ impl ApiScope {
         })
     }
 
-    pub(crate) fn of(rights: &Rights) -> ApiScope {
+    pub(crate) fn of(rights: &Rights) -> ApiGrantJson {
         let RoomRights { read, write, list } = rights.rooms;
         let MessagingRights { broadcast, list: participants, send, read: receive } = rights.messaging;
-        ApiScope {
+        ApiGrantJson {
             rooms: Some(RoomsSection { read, write, list }),
             queues: (rights.queues != QueueRights::default()).then(|| QueuesSection {
                 send: queues_to_names(&rights.queues.send),
@@ -160,12 +162,12 @@ impl ApiScope {
             sync: section_for_path_rights(
                 &rights.sync,
                 |path, read_only| PathGrant { path, read_only },
-                |paths| SyncSection { paths },
+                |paths| DocumentRightsJson { paths },
             ),
             state: section_for_path_rights(
                 &rights.state,
                 |path, read_only| KeyGrant { path, read_only },
-                |paths| StateSection { paths },
+                |paths| KeyValueRightsJson { paths },
             ),
             admin: rights.admin.then_some(AdminSection {}),
         }
@@ -217,7 +219,7 @@ mod tests {
     use super::*;
 
     fn rights(json: &str) -> Rights {
-        let scope: ApiScope = serde_json::from_str(json).expect("a scope");
+        let scope: ApiGrantJson = serde_json::from_str(json).expect("a scope");
         scope.rights().expect("valid names")
     }
 
@@ -256,7 +258,7 @@ mod tests {
         assert_eq!(rights.messaging, MessagingRights { broadcast: false, list: true, send: true, read: false });
         let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
         assert_eq!(rights.sync, PathRights::Paths(vec![granted("a", true), granted("b/*", false)]));
-        assert_eq!(ApiScope::of(&rights).rights(), Some(rights));
+        assert_eq!(ApiGrantJson::of(&rights).rights(), Some(rights));
     }
 
     #[test]
@@ -264,7 +266,7 @@ mod tests {
         let some = vec![GrantedPath { pattern: "a*".into(), read_only: true }];
         for sync in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
             let rights = Rights { sync, ..Default::default() };
-            let json = serde_json::to_string(&ApiScope::of(&rights)).expect("plain JSON");
+            let json = serde_json::to_string(&ApiGrantJson::of(&rights)).expect("plain JSON");
             assert_eq!(self::rights(&json), rights, "{json}");
         }
     }
@@ -283,20 +285,20 @@ mod tests {
         let some = vec![granted("locks/main", true), granted("locks/*", false)];
         for state in [PathRights::None, PathRights::All, PathRights::Paths(vec![]), PathRights::Paths(some)] {
             let rights = Rights { state, ..Default::default() };
-            let json = serde_json::to_string(&ApiScope::of(&rights)).expect("plain JSON");
+            let json = serde_json::to_string(&ApiGrantJson::of(&rights)).expect("plain JSON");
             assert_eq!(self::rights(&json), rights, "{json}");
         }
     }
 
     #[test]
     fn state_section_with_misspelled_paths_is_refused_with_the_name_of_the_field() {
-        let error = serde_json::from_str::<ApiScope>(r#"{"state": {"pahts": []}}"#).expect_err("an unknown field");
+        let error = serde_json::from_str::<ApiGrantJson>(r#"{"state": {"pahts": []}}"#).expect_err("an unknown field");
         assert!(error.to_string().contains("pahts"), "{error}");
     }
 
     #[test]
     fn api_grant_with_an_invalid_queue_name_is_rejected() {
-        let scope: ApiScope = serde_json::from_str(r#"{"queues": {"send": ["a/b"]}}"#).expect("a scope");
+        let scope: ApiGrantJson = serde_json::from_str(r#"{"queues": {"send": ["a/b"]}}"#).expect("a scope");
         assert_eq!(scope.rights(), None);
     }
 }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::claims::{AccessibleRooms, Claims, Rights, Role};
-use crate::scope::ApiScope;
+use crate::scope::ApiGrantJson;
 
 /// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
 pub const MAX_TOKEN_BYTES: usize = 8 << 10;
@@ -96,7 +96,7 @@ pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
     if spec.role != Role::default() {
         grants.push(Grant { name: "role".into(), scope: Value::String(spec.role.to_string()) });
     }
-    let scope = serde_json::to_value(ApiScope::of(&spec.rights)).expect("a scope is plain JSON");
+    let scope = serde_json::to_value(ApiGrantJson::of(&spec.rights)).expect("a scope is plain JSON");
     grants.push(Grant { name: "api".into(), scope });
     let lifetime_ms = u64::try_from(spec.lifetime.as_millis()).unwrap_or(u64::MAX);
     let claims = TokenClaims {
@@ -252,7 +252,7 @@ fn role(grant: Option<&Grant>) -> Result<Role, TokenError> {
 
 fn rights(grant: Option<&Grant>) -> Result<Rights, TokenError> {
     let Some(grant) = grant else { return Ok(Rights::default()) };
-    let scope = ApiScope::deserialize(&grant.scope).map_err(|_| TokenError::Invalid)?;
+    let scope = ApiGrantJson::deserialize(&grant.scope).map_err(|_| TokenError::Invalid)?;
     scope.rights().ok_or(TokenError::Invalid)
 }
 

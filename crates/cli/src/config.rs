@@ -148,14 +148,14 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
     let (listen, insecure) = listener(&layers, &options::HOST_LISTEN, &options::HOST_INSECURE)?;
     let advertise = layers.optional(&options::HOST_ADVERTISE, parse::connectable_address)?;
     let bootstrap = bootstrap(&layers)?;
-    check_reachable(&listen, advertise.as_ref(), &bootstrap)?;
+    check_advertised_address(&listen, advertise.as_ref(), &bootstrap)?;
     Ok(HostConfig {
         data: layers.required(&options::HOST_DATA, parse::folder)?,
         zone: layers.optional(&options::HOST_ZONE, parse::zone)?.unwrap_or_default(),
         log_bounds: LogBounds {
             compact_after_entries: layers
-                .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::compaction_threshold)?,
-            keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::kept_entry_count)?,
+                .required(&options::HOST_COMPACT_AFTER_ENTRIES, parse::log_compaction_threshold)?,
+            keep_entries: layers.required(&options::HOST_KEEP_LOG_ENTRIES, parse::log_entries_to_keep)?,
         },
         log: layers.required(&options::HOST_LOG, parse::log_filter)?,
         log_format: layers.required(&options::HOST_LOG_FORMAT, parse::log_format)?,
@@ -164,7 +164,8 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
             shards: layers.required(&options::CLUSTER_SHARDS, parse::shards)?,
             project: layers.required(&options::CLUSTER_PROJECT, parse::project)?,
             timings: timings(&layers)?,
-            version_interval: layers.required(&options::CLUSTER_VERSION_INTERVAL_S, parse::version_interval)?,
+            version_interval: layers
+                .required(&options::CLUSTER_VERSION_INTERVAL_S, parse::document_version_interval)?,
         },
         listen,
         advertise,
@@ -243,7 +244,11 @@ fn bootstrap(layers: &Layers) -> Result<Bootstrap, ConfigError> {
 
 /// Checks that the host advertises an address that other nodes can connect to. If the host is creating a new cluster,
 /// also checks that `initial_hosts` contains the advertised address.
-fn check_reachable(listen: &Address, advertise: Option<&Address>, bootstrap: &Bootstrap) -> Result<(), ConfigError> {
+fn check_advertised_address(
+    listen: &Address,
+    advertise: Option<&Address>,
+    bootstrap: &Bootstrap,
+) -> Result<(), ConfigError> {
     if advertise.is_none() && listen.is_unspecified() {
         return Err(ConfigError::Missing {
             field: options::HOST_ADVERTISE.field(),

@@ -67,7 +67,7 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let token = &config.cluster.token;
     let mut findings = vec![loaded(), machine::processor()];
     findings.extend(machine::memory());
-    findings.push(machine::open_files());
+    findings.push(machine::check_own_open_file_limit());
     findings
         .push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_host(&config.listen, token)).await));
     let (found, known) = folder::look(config);
@@ -87,7 +87,7 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
 }
 
 async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
-    let mut findings = vec![loaded(), machine::open_files()];
+    let mut findings = vec![loaded(), machine::check_own_open_file_limit()];
     findings.push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_gateway(&config.listen)).await));
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
     findings.extend(peers(&hosts, &config.token, Need::AtLeastOneHost).await);
@@ -98,7 +98,11 @@ async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
 /// open-file checks.
 fn misconfigured(error: &ConfigError) -> Vec<Finding> {
     let remedy = "correct it; deploy/conclave.toml lists every option";
-    vec![Finding::problem("configuration", error.to_string(), remedy), machine::processor(), machine::open_files()]
+    vec![
+        Finding::problem("configuration", error.to_string(), remedy),
+        machine::processor(),
+        machine::check_own_open_file_limit(),
+    ]
 }
 
 fn loaded() -> Finding {
@@ -111,7 +115,7 @@ async fn check_data_disk(data: &Path) -> Vec<Finding> {
     let readings =
         tokio::task::spawn_blocking(move || (disk::space(&folder), disk::measure_median_sync_time(&folder))).await;
     match readings {
-        Ok((space, sync)) => vec![disk::check_space(&space), disk::check_sync(&sync)],
+        Ok((space, sync)) => vec![disk::check_free_disk_space(&space), disk::check_disk_sync_time(&sync)],
         Err(error) => vec![Finding::problem("disk", format!("cannot be looked at: {error}"), "report this as a bug")],
     }
 }

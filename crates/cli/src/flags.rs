@@ -32,8 +32,8 @@ pub use queue::{
     ReceiveArgs, SendArgs, Settings, SettingsArgs, StatsArgs, TailArgs,
 };
 pub use state::{
-    AddToEntryArgs, AdditionField, DeleteEntryArgs, EntryArgs, EntryField, EntryWriteArgs, GetEntryArgs,
-    KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteField,
+    AddOutputField, AddToEntryArgs, DeleteEntryArgs, EntryArgs, EntryOutputField, EntryWriteArgs, GetEntryArgs,
+    KeySelectionArgs, ListEntriesArgs, PutEntryArgs, StateCommand, StateLimitsArgs, ValueSourceArgs, WriteOutputField,
 };
 pub use sync::{DocumentArgs, RestoreTargetArgs, SyncCommand};
 
@@ -109,7 +109,7 @@ pub struct DevFlags {
 
 /// Flags shared by `host` and `gateway`.
 #[derive(Debug, Clone, Default, Args)]
-pub struct RoleFlags {
+pub struct HostAndGatewayFlags {
     /// Configuration file (TOML)
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CONFIG")]
     pub config: Option<PathBuf>,
@@ -136,7 +136,7 @@ pub struct RoleFlags {
 #[derive(Debug, Clone, Default, Args)]
 pub struct HostFlags {
     #[command(flatten)]
-    pub common: RoleFlags,
+    pub common: HostAndGatewayFlags,
     /// Address advertised to other nodes
     #[arg(long, value_name = "HOST:PORT")]
     pub advertise: Option<String>,
@@ -182,7 +182,7 @@ pub struct HostFlags {
 #[derive(Debug, Clone, Default, Args)]
 pub struct GatewayFlags {
     #[command(flatten)]
-    pub common: RoleFlags,
+    pub common: HostAndGatewayFlags,
     /// Internal addresses of hosts, separated by commas
     #[arg(long, value_name = "HOST:PORT,…")]
     pub hosts: Option<String>,

@@ -51,25 +51,25 @@ impl LogThread {
 }
 
 async fn run(mut writer: LogWriter, mut syncer: LogSyncer, instruments: &HostInstruments) -> Result<(), EngineError> {
-    while should_continue(writer.step().await)? {
+    while should_log_thread_continue(writer.step().await)? {
         for _ in 1..MAX_BATCHES_PER_SYNC {
             let Some(step) = writer.step().now_or_never() else { break };
-            if !should_continue(step)? {
+            if !should_log_thread_continue(step)? {
                 break;
             }
         }
         let began = Instant::now();
         if let Some(step) = syncer.step().now_or_never() {
-            should_continue(step)?;
-            instruments.sync_duration.record_time(began.elapsed());
+            should_log_thread_continue(step)?;
+            instruments.sync_duration.record_duration(began.elapsed());
         }
     }
     drop(writer);
-    while should_continue(syncer.step().await)? {}
+    while should_log_thread_continue(syncer.step().await)? {}
     Ok(())
 }
 
-fn should_continue(step: Step) -> Result<bool, EngineError> {
+fn should_log_thread_continue(step: Step) -> Result<bool, EngineError> {
     match step {
         Step::Done => Ok(true),
         Step::Closed => Ok(false),

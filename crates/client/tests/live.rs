@@ -22,13 +22,14 @@ const LEASE: Duration = Duration::from_millis(60);
 /// Capacity of a subscription's buffer.
 const BUFFERED: u64 = 64;
 
-async fn in_time<T>(work: impl Future<Output = T>) -> T {
+async fn await_with_timeout<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, work).await.expect("it ends in time")
 }
 
 async fn open(gateway: &mut Gateway) -> (Session, Attachment) {
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
-    let (session, attachment) = tokio::join!(in_time(Session::open(&client, "rooms/lab")), gateway.welcome());
+    let (session, attachment) =
+        tokio::join!(await_with_timeout(Session::open(&client, "rooms/lab")), gateway.welcome());
     (session.expect("a session"), attachment)
 }
 
@@ -39,7 +40,7 @@ async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &st
         let asked = attachment.next().await;
         attachment.say(asked.sequence, asked.subscription, Body::Subscribed(v1::Subscribed {})).await;
     };
-    let (subscription, ()) = tokio::join!(in_time(session.subscribe(request)), answered);
+    let (subscription, ()) = tokio::join!(await_with_timeout(session.subscribe(request)), answered);
     subscription.expect("a subscription")
 }
 
@@ -52,11 +53,11 @@ async fn attach(session: &Session, attachment: &mut Attachment, role: &str) {
     let asked = attachment.next().await;
     let response = v1::AttachParticipantResponse { participant, lease };
     attachment.say(asked.sequence, 0, Body::AttachParticipant(Box::new(response))).await;
-    in_time(reply).await.expect("attached");
+    await_with_timeout(reply).await.expect("attached");
 }
 
 async fn revision(subscription: &mut Subscription) -> u64 {
-    let update = in_time(subscription.next()).await.expect("an update").expect("no error");
+    let update = await_with_timeout(subscription.next()).await.expect("an update").expect("no error");
     let UpdateKind::Events(batch) = update.kind else { panic!("{:?}", update.kind) };
     assert_eq!(batch.events().expect("events")[0].revision, update.revision);
     update.revision
@@ -109,7 +110,10 @@ async fn reconnect_restores_participant_and_subscriptions_before_resending_unans
     for sequence in [5, 6] {
         second.say(sequence, 0, Body::PostMessage(v1::PostMessageResponse { revision: sequence, lane: 1 })).await;
     }
-    assert_eq!((in_time(owed).await.unwrap().revision, in_time(later).await.unwrap().revision), (5, 6));
+    assert_eq!(
+        (await_with_timeout(owed).await.unwrap().revision, await_with_timeout(later).await.unwrap().revision),
+        (5, 6)
+    );
     assert_eq!(session.resumes(), 1);
 }
 
@@ -148,7 +152,7 @@ async fn client_resets_the_old_stream_on_reconnect_and_ends_the_stream_cleanly_o
         assert!(second.ended().await);
         drop(second);
     };
-    tokio::join!(in_time(session.close()), served);
+    tokio::join!(await_with_timeout(session.close()), served);
 }
 
 #[tokio::test]
@@ -171,7 +175,7 @@ async fn full_subscription_buffer_blocks_replies_but_the_session_keeps_pinging()
     for told in 1..=BUFFERED + 1 {
         assert_eq!(revision(&mut log).await, told);
     }
-    in_time(reply).await.expect("now it is read");
+    await_with_timeout(reply).await.expect("now it is read");
 }
 
 #[tokio::test]
@@ -190,10 +194,10 @@ async fn unread_subscription_does_not_block_closing_the_session() {
         assert_eq!(attachment.next().await.acknowledged, asked.sequence);
         drop(attachment);
     };
-    tokio::join!(in_time(session.close()), served);
-    in_time(reply).await.expect("answered");
+    tokio::join!(await_with_timeout(session.close()), served);
+    await_with_timeout(reply).await.expect("answered");
     let mut taken = 0;
-    while let Some(update) = in_time(log.next()).await {
+    while let Some(update) = await_with_timeout(log.next()).await {
         update.expect("no error");
         taken += 1;
     }
@@ -237,7 +241,7 @@ async fn subscription_fails_when_rejected_or_when_its_resource_is_deleted() {
         let asked = attachment.next().await;
         attachment.say(asked.sequence, asked.subscription, status(ErrorReason::CursorAhead)).await;
     };
-    let (refused, ()) = tokio::join!(in_time(session.subscribe(Subscribe::default())), refusal);
+    let (refused, ()) = tokio::join!(await_with_timeout(session.subscribe(Subscribe::default())), refusal);
     assert_eq!(refused.expect_err("refused").reason, Some(ErrorReason::CursorAhead));
 
     let mut document = subscribe(&session, &mut attachment, "rooms/lab/documents/a").await;
@@ -245,7 +249,7 @@ async fn subscription_fails_when_rejected_or_when_its_resource_is_deleted() {
     attachment.say(0, 2, status(ErrorReason::DocumentNotFound)).await;
     attachment.tell(2, 5).await;
     assert_eq!(revision(&mut document).await, 4);
-    let gone = in_time(document.next()).await.expect("a reason").expect_err("the end");
+    let gone = await_with_timeout(document.next()).await.expect("a reason").expect_err("the end");
     assert_eq!(gone.reason, Some(ErrorReason::DocumentNotFound));
     assert!(document.next().await.is_none());
 }
@@ -256,9 +260,9 @@ async fn permanent_session_error_is_passed_to_its_subscriptions() {
     let (session, mut attachment) = open(&mut gateway).await;
     let mut log = subscribe(&session, &mut attachment, "rooms/lab/messages").await;
     attachment.end_with(ApiError::new(ErrorReason::RoomNotFound, "the room was deleted").into()).await;
-    let over = in_time(log.next()).await.expect("a reason").expect_err("the end");
+    let over = await_with_timeout(log.next()).await.expect("a reason").expect_err("the end");
     assert_eq!(over.reason, Some(ErrorReason::RoomNotFound));
-    assert_eq!(in_time(session.detached()).await, over);
+    assert_eq!(await_with_timeout(session.detached()).await, over);
 }
 
 #[tokio::test]
@@ -270,7 +274,7 @@ async fn failure_to_rejoin_the_room_after_a_reconnect_is_reported_and_not_retrie
     let mut second = gateway.welcome().await;
     assert!(matches!(second.next().await.body, Some(Asked::AttachParticipant(_))));
     second.say(0, 0, status(ErrorReason::ParticipantNameHeld)).await;
-    assert_eq!(in_time(session.detached()).await.reason, Some(ErrorReason::ParticipantNameHeld));
+    assert_eq!(await_with_timeout(session.detached()).await.reason, Some(ErrorReason::ParticipantNameHeld));
     second.end().await;
     let mut third = gateway.welcome().await;
     let reply = session.post_message(post());
@@ -288,7 +292,7 @@ async fn reconnecting_stream_resumes_after_the_last_revision_received() {
     let mut gateway = Gateway::start().await;
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
     let request = v1::FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 2 };
-    let (stream, first) = tokio::join!(in_time(client.follow_messages(request)), gateway.follow());
+    let (stream, first) = tokio::join!(await_with_timeout(client.follow_messages(request)), gateway.follow());
     let mut stream = stream.expect("a stream").reconnecting(PATIENCE);
     assert_eq!(first.request.after_revision, 2);
     first.elements.send(element(5)).await.expect("read");
@@ -299,10 +303,10 @@ async fn reconnecting_stream_resumes_after_the_last_revision_received() {
     // revision, 8.
     first.elements.send(Ok(v1::FollowMessagesResponse { revision: 8, body: None })).await.expect("read");
     first.elements.send(Err(ApiError::draining().into())).await.expect("read");
-    let told = in_time(stream.next()).await.expect("an update").expect("no error");
+    let told = await_with_timeout(stream.next()).await.expect("an update").expect("no error");
     assert_eq!((told.revision, stream.cursor()), (5, 5));
 
-    let (told, second) = tokio::join!(in_time(stream.next()), async {
+    let (told, second) = tokio::join!(await_with_timeout(stream.next()), async {
         let second = gateway.follow().await;
         second.elements.send(element(6)).await.expect("read");
         second
@@ -311,7 +315,7 @@ async fn reconnecting_stream_resumes_after_the_last_revision_received() {
     assert_eq!(told.expect("an update").expect("no error").revision, 6);
 
     second.elements.send(Err(ApiError::new(ErrorReason::CursorAhead, "refused").into())).await.expect("read");
-    let refused = in_time(stream.next()).await.expect("a reason").expect_err("refused for good");
+    let refused = await_with_timeout(stream.next()).await.expect("a reason").expect_err("refused for good");
     assert_eq!(refused.reason, Some(ErrorReason::CursorAhead));
     assert!(stream.next().await.is_none());
 }
@@ -321,9 +325,9 @@ async fn stream_without_reconnect_returns_the_error_and_ends() {
     let mut gateway = Gateway::start().await;
     let client = Client::connect(&gateway.address, "token").await.expect("a connection");
     let request = v1::FollowMessagesRequest::default();
-    let (stream, follow) = tokio::join!(in_time(client.follow_messages(request)), gateway.follow());
+    let (stream, follow) = tokio::join!(await_with_timeout(client.follow_messages(request)), gateway.follow());
     let mut stream = stream.expect("a stream");
     follow.elements.send(Err(ApiError::draining().into())).await.expect("read");
-    assert_eq!(in_time(stream.next()).await.expect("a reason").expect_err("lost").code, Code::Unavailable);
+    assert_eq!(await_with_timeout(stream.next()).await.expect("a reason").expect_err("lost").code, Code::Unavailable);
     assert!(stream.next().await.is_none());
 }

@@ -14,13 +14,13 @@ use conclave_proto::v1::{
 use conclave_types::limits::MAX_FRAME_BYTES;
 use tonic::Code;
 
-async fn in_time<T>(work: impl Future<Output = T>) -> T {
+async fn await_with_timeout<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, work).await.expect("it ends in time")
 }
 
 async fn session(host: &Host) -> Session {
     let client = Client::connect(&host.address, "token").await.unwrap();
-    in_time(Session::open(&client, "rooms/lab")).await.unwrap()
+    await_with_timeout(Session::open(&client, "rooms/lab")).await.unwrap()
 }
 
 #[tokio::test]
@@ -30,7 +30,7 @@ async fn replies_are_matched_to_their_calls() {
     let session = session(&host).await;
     let replies: Vec<_> = (0..100).map(|number| session.send_items(send(body(number)))).collect();
     for (number, reply) in replies.into_iter().enumerate() {
-        assert_eq!(in_time(reply).await.unwrap().first_item, number as u64 + 1);
+        assert_eq!(await_with_timeout(reply).await.unwrap().first_item, number as u64 + 1);
     }
     assert_eq!(session.room_uid(), "uid");
 }
@@ -41,7 +41,7 @@ async fn frames_are_applied_once_and_in_order_although_the_host_is_killed() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
-    cluster.mute_after(400);
+    cluster.withhold_replies_after_items(400);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     let receive = session.receive_items(ReceiveItemsRequest::default());
     cluster.until(|seen| seen.applied >= 700).await;
@@ -49,9 +49,9 @@ async fn frames_are_applied_once_and_in_order_although_the_host_is_killed() {
     cluster.unmute();
     host.restart(&cluster);
     for (number, reply) in replies.into_iter().enumerate() {
-        assert_eq!(in_time(reply).await.unwrap().first_item, number as u64 + 1);
+        assert_eq!(await_with_timeout(reply).await.unwrap().first_item, number as u64 + 1);
     }
-    in_time(receive).await.unwrap();
+    await_with_timeout(receive).await.unwrap();
     assert_eq!(cluster.items(), (0..FRAMES).map(body).collect::<Vec<_>>());
     assert_eq!(session.resumes(), 1);
     assert_eq!(cluster.violations(), Vec::<String>::new());
@@ -66,7 +66,7 @@ async fn frames_in_flight_never_exceed_the_clusters_limit() {
     let session = session(&host).await;
     let replies: Vec<_> = (0..5_000).map(|number| session.send_items(send(body(number)))).collect();
     for reply in replies {
-        in_time(reply).await.unwrap();
+        await_with_timeout(reply).await.unwrap();
     }
     assert_eq!(cluster.violations(), Vec::<String>::new());
     assert_eq!(cluster.items().len(), 5_000);
@@ -78,8 +78,8 @@ async fn closing_waits_for_replies_and_acknowledges_them() {
     let host = Host::start(&cluster);
     let session = session(&host).await;
     let reply = session.send_items(send(body(0)));
-    in_time(session.close()).await;
-    assert!(in_time(reply).await.is_ok());
+    await_with_timeout(session.close()).await;
+    assert!(await_with_timeout(reply).await.is_ok());
     assert_eq!(cluster.stored_outcomes(), 0);
 }
 
@@ -88,16 +88,16 @@ async fn session_taken_over_by_another_stream_fails_instead_of_reconnecting() {
     let cluster = Cluster::new();
     let mut host = Host::start(&cluster);
     let session = session(&host).await;
-    cluster.mute_after(0);
+    cluster.withhold_replies_after_items(0);
     let reply = session.send_items(send(body(0)));
     cluster.until(|seen| seen.applied == 1).await;
     cluster.supersede_all_session_streams();
     host.kill().await;
     host.restart(&cluster);
     // The host applied the send but never replied, so the client must report OUTCOME_UNKNOWN.
-    let error = in_time(reply).await.unwrap_err();
+    let error = await_with_timeout(reply).await.unwrap_err();
     assert_eq!((error.code, error.reason), (Code::Unavailable, Some(ErrorReason::OutcomeUnknown)), "{error}");
-    let later = in_time(session.send_items(send(body(1)))).await.unwrap_err();
+    let later = await_with_timeout(session.send_items(send(body(1)))).await.unwrap_err();
     assert_eq!((later.code, later.reason), (Code::Aborted, Some(ErrorReason::Superseded)));
 }
 
@@ -107,13 +107,13 @@ async fn reconnect_timeout_reports_outcome_unknown_only_for_frames_already_sent(
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
     let options = SessionOptions { reconnect_for: Duration::from_millis(100), window: 1 };
-    let session = in_time(Session::open_with(&client, "rooms/lab", options)).await.unwrap();
-    cluster.mute_after(0);
+    let session = await_with_timeout(Session::open_with(&client, "rooms/lab", options)).await.unwrap();
+    cluster.withhold_replies_after_items(0);
     let (sent, waiting) = (session.send_items(send(body(0))), session.send_items(send(body(1))));
     cluster.until(|seen| seen.applied == 1).await;
     host.kill().await;
-    assert_eq!(in_time(sent).await.unwrap_err().reason, Some(ErrorReason::OutcomeUnknown));
-    let waiting = in_time(waiting).await.unwrap_err();
+    assert_eq!(await_with_timeout(sent).await.unwrap_err().reason, Some(ErrorReason::OutcomeUnknown));
+    let waiting = await_with_timeout(waiting).await.unwrap_err();
     assert_eq!((waiting.code, waiting.reason), (Code::Unavailable, None), "{waiting}");
 }
 
@@ -122,10 +122,10 @@ async fn session_reconnects_when_the_server_sends_a_go_away_frame() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let session = session(&host).await;
-    in_time(session.send_items(send(body(0)))).await.unwrap();
+    await_with_timeout(session.send_items(send(body(0)))).await.unwrap();
     cluster.farewell();
     cluster.until(|seen| seen.attached == 2).await;
-    in_time(session.send_items(send(body(1)))).await.unwrap();
+    await_with_timeout(session.send_items(send(body(1)))).await.unwrap();
     assert_eq!(cluster.items(), [body(0), body(1)]);
 }
 
@@ -135,13 +135,13 @@ async fn consumer_stream_reopens_with_the_same_request_after_its_host_restarts()
     let mut host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
     for number in 0..3 {
-        in_time(client.send_items(send(body(number)))).await.unwrap();
+        await_with_timeout(client.send_items(send(body(number)))).await.unwrap();
     }
     let parent = "rooms/lab/queues/jobs".to_owned();
     let request = ConsumeItemsRequest { parent, consumer: "worker".to_owned(), window: 9, lease: None };
-    let mut consuming = in_time(client.consume_items(request.clone())).await.unwrap().reconnecting(PATIENCE);
+    let mut consuming = await_with_timeout(client.consume_items(request.clone())).await.unwrap().reconnecting(PATIENCE);
     let mut bodies = async || {
-        let update = in_time(consuming.next()).await.expect("an update").expect("no error");
+        let update = await_with_timeout(consuming.next()).await.expect("an update").expect("no error");
         let UpdateKind::Events(batch) = update.kind else { panic!("{:?}", update.kind) };
         let delivered = batch.events().unwrap().into_iter().filter_map(|event| match event.kind {
             Some(event::Kind::Delivery(delivery)) => Some(delivery.body),
@@ -161,15 +161,15 @@ async fn reconnecting_stream_retries_opening_until_the_shard_has_a_leader() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
-    in_time(client.send_items(send(body(0)))).await.unwrap();
+    await_with_timeout(client.send_items(send(body(0)))).await.unwrap();
     cluster.lead(1);
     let open = || client.consume_items(ConsumeItemsRequest::default());
-    let mut impatient = in_time(open()).await.unwrap();
-    let error = in_time(impatient.next()).await.expect("a reason").unwrap_err();
+    let mut impatient = await_with_timeout(open()).await.unwrap();
+    let error = await_with_timeout(impatient.next()).await.expect("a reason").unwrap_err();
     assert_eq!(error.reason, Some(ErrorReason::NotLeader));
-    let mut patient = in_time(open()).await.unwrap().reconnecting(PATIENCE);
+    let mut patient = await_with_timeout(open()).await.unwrap().reconnecting(PATIENCE);
     cluster.lead(0);
-    assert!(matches!(in_time(patient.next()).await, Some(Ok(_))));
+    assert!(matches!(await_with_timeout(patient.next()).await, Some(Ok(_))));
 }
 
 #[tokio::test]
@@ -177,11 +177,11 @@ async fn reconnecting_stream_retries_if_opening_fails_with_overloaded() {
     let cluster = Cluster::new();
     let host = Host::start(&cluster);
     let client = Client::connect(&host.address, "token").await.unwrap();
-    in_time(client.send_items(send(body(0)))).await.unwrap();
+    await_with_timeout(client.send_items(send(body(0)))).await.unwrap();
     cluster.refuse_next_consumer();
-    let stream = in_time(client.consume_items(ConsumeItemsRequest::default())).await.unwrap();
+    let stream = await_with_timeout(client.consume_items(ConsumeItemsRequest::default())).await.unwrap();
     let mut stream = stream.reconnecting(PATIENCE);
-    assert!(matches!(in_time(stream.next()).await, Some(Ok(_))));
+    assert!(matches!(await_with_timeout(stream.next()).await, Some(Ok(_))));
 }
 
 #[tokio::test]
@@ -193,13 +193,13 @@ async fn errors_carry_their_code_and_reason() {
     assert_eq!(room.revision, 7);
     let error = client.update_room(UpdateRoomRequest::default()).await.unwrap_err();
     assert_eq!((error.code, error.reason), (Code::NotFound, Some(ErrorReason::RoomNotFound)));
-    let error = in_time(Session::open(&client, "rooms/none")).await.unwrap_err();
+    let error = await_with_timeout(Session::open(&client, "rooms/none")).await.unwrap_err();
     assert_eq!(error.reason, Some(ErrorReason::RoomNotFound));
     let session = session(&host).await;
-    let error = in_time(session.update_room(UpdateRoomRequest::default())).await.unwrap_err();
+    let error = await_with_timeout(session.update_room(UpdateRoomRequest::default())).await.unwrap_err();
     assert_eq!(error.code, Code::Unimplemented, "a frame's refusal leaves the session as it was");
-    in_time(session.send_items(send(body(0)))).await.unwrap();
-    let error = in_time(session.send_items(send(vec![0; MAX_FRAME_BYTES]))).await.unwrap_err();
+    await_with_timeout(session.send_items(send(body(0)))).await.unwrap();
+    let error = await_with_timeout(session.send_items(send(vec![0; MAX_FRAME_BYTES]))).await.unwrap_err();
     assert_eq!(error.reason, Some(ErrorReason::TooLarge));
     drop(host);
     let error = Client::connect("127.0.0.1:1", "token").await.unwrap_err();

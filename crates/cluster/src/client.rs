@@ -59,7 +59,7 @@ pub enum MetaClientError {
 
 /// A host's response to the Probe RPC, which asks for the host's identity and for the cluster that the host belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ProbeAnswer {
+pub(crate) struct ProbedHostInfo {
     pub address: String,
     pub node: NodeUuid,
     pub zone: String,
@@ -88,7 +88,7 @@ impl MetaClient {
 
     /// Creates a client that connects through `network` instead of the system's network.
     pub fn over(network: Network, token: ClusterToken) -> Self {
-        let proof = proof::metadata_value(&token);
+        let proof = proof::token_proof_header_value(&token);
         MetaClient { token, cluster: None, proof, network }
     }
 
@@ -109,7 +109,7 @@ impl MetaClient {
         let mut pause = Backoff::default();
         let mut last = MetaClientError::NoAddress;
         for address in addresses.iter().cycle() {
-            match self.propose_with_hints(address, command).await {
+            match self.propose_following_leader_redirects(address, command).await {
                 Err(error @ (MetaClientError::Refused { .. } | MetaClientError::Token { .. })) => return Err(error),
                 Err(error) => last = error,
                 Ok(outcome) => return Ok(outcome),
@@ -122,10 +122,14 @@ impl MetaClient {
         Err(last)
     }
 
-    async fn propose_with_hints(&self, first: &str, command: &MetaCommand) -> Result<MetaOutcome, MetaClientError> {
+    async fn propose_following_leader_redirects(
+        &self,
+        first: &str,
+        command: &MetaCommand,
+    ) -> Result<MetaOutcome, MetaClientError> {
         let mut address = first.to_owned();
         for _ in 0..MAX_HOPS {
-            match self.propose_at(&address, command).await {
+            match self.propose_to_host(&address, command).await {
                 Err(MetaClientError::NotLeader { leader: Some(leader), .. }) if leader != address => address = leader,
                 other => return other,
             }
@@ -133,7 +137,7 @@ impl MetaClient {
         Err(MetaClientError::NotLeader { address, leader: None })
     }
 
-    async fn propose_at(&self, address: &str, command: &MetaCommand) -> Result<MetaOutcome, MetaClientError> {
+    async fn propose_to_host(&self, address: &str, command: &MetaCommand) -> Result<MetaOutcome, MetaClientError> {
         let request = wire::ProposeRequest {
             command: Some(command.to_wire()),
             feature_level: FeatureLevel::LATEST.0,
@@ -151,7 +155,7 @@ impl MetaClient {
         Ok(answer.map_err(|status| failure(address, &status))?.into_inner())
     }
 
-    pub(crate) async fn probe(&self, address: &str, asking: NodeUuid) -> Result<ProbeAnswer, MetaClientError> {
+    pub(crate) async fn probe(&self, address: &str, asking: NodeUuid) -> Result<ProbedHostInfo, MetaClientError> {
         let mut nonce = [0; 16];
         let unreachable = |reason: String| MetaClientError::Unreachable { address: address.into(), reason };
         getrandom::fill(&mut nonce).map_err(|error| unreachable(error.to_string()))?;
@@ -167,7 +171,7 @@ impl MetaClient {
             [] => None,
             bytes => Some(ClusterUuid(uuid("cluster_uuid", bytes).map_err(|error| unreachable(error.to_string()))?)),
         };
-        Ok(ProbeAnswer {
+        Ok(ProbedHostInfo {
             address: address.into(),
             node,
             zone: answer.zone,

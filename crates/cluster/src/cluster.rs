@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use conclave_network::Network;
 use conclave_proto::internal::v1::meta_service_server::MetaServiceServer;
-use conclave_raft::{Group, Leadership, OpenError, RaftNode};
+use conclave_raft::{Group, Leadership, OpenReplicaError, RaftNode};
 use conclave_storage::{Engine, EngineError};
 use conclave_types::{FeatureLevel, GroupId, NodeUuid};
 use tokio::sync::watch;
@@ -28,7 +28,7 @@ use crate::machine::MetaOutcome;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{ClusterTable, NodeState, TableError, check_address};
 use crate::table_client::TableClient;
-use crate::token::{ClusterToken, hosts_hash};
+use crate::token::{ClusterToken, hash_initial_host_list};
 use crate::{feature_level, meta_replica, neighbours};
 
 /// Maximum time for which a proposal is retried before it fails: long enough for two elections.
@@ -63,7 +63,7 @@ pub enum StartError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     #[error("the metadata replica cannot be opened: {0}")]
-    Open(#[from] OpenError),
+    Open(#[from] OpenReplicaError),
 }
 
 /// Error, detected after startup, that prevents the host from taking part in the cluster.
@@ -128,7 +128,7 @@ impl Cluster {
         let (follower, table) = match &own {
             Some((_, table)) if folder.store() == FIRST_STORE => (None, table.clone()),
             _ => {
-                let follower = Arc::new(TableClient::start_with(seeds.clone(), client.clone()));
+                let follower = Arc::new(TableClient::start_with_meta_client(seeds.clone(), client.clone()));
                 let table = follower.table();
                 (Some(follower), table)
             }
@@ -140,7 +140,7 @@ impl Cluster {
             node: folder.node(),
             zone: options.zone.clone(),
             hosts_hash: match folder.origin() {
-                Origin::Founder { hosts, .. } => Some(hosts_hash(hosts)),
+                Origin::Founder { hosts, .. } => Some(hash_initial_host_list(hosts)),
                 Origin::Joined => None,
             },
             table,
@@ -411,7 +411,7 @@ async fn propose(
             Err(CommitError::Unknown | CommitError::Overloaded) => None,
         };
         let left = end.saturating_duration_since(Instant::now());
-        let addresses = meta_addresses(endpoint, hint, seeds);
+        let addresses = metadata_replica_addresses(endpoint, hint, seeds);
         // Try the other hosts for at most one second. This host may become leader in the meantime, and the next loop
         // iteration can then commit the command locally.
         match client.propose(&addresses, command, left.min(Duration::from_secs(1))).await {
@@ -426,7 +426,7 @@ async fn propose(
     }
 }
 
-fn meta_addresses(endpoint: &MetaEndpoint, hint: Option<String>, seeds: &[String]) -> Vec<String> {
+fn metadata_replica_addresses(endpoint: &MetaEndpoint, hint: Option<String>, seeds: &[String]) -> Vec<String> {
     let table = endpoint.table.borrow().clone();
     let others = |node: NodeUuid| node != endpoint.node;
     let members: Vec<String> = table

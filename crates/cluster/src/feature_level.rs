@@ -13,7 +13,7 @@ use conclave_raft::{Group, Leadership};
 use conclave_types::FeatureLevel;
 use futures::future::join_all;
 
-use crate::client::{MetaClient, ProbeAnswer};
+use crate::client::{MetaClient, ProbedHostInfo};
 use crate::command::MetaCommand;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{ClusterTable, Node, NodeState};
@@ -59,7 +59,7 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
 
 /// Returns the highest feature level that all hosts support. A host that did not answer is assumed to support only the
 /// lowest level.
-fn level_supported_by_all(answers: &[(&Node, Option<ProbeAnswer>)]) -> FeatureLevel {
+fn level_supported_by_all(answers: &[(&Node, Option<ProbedHostInfo>)]) -> FeatureLevel {
     let understood = answers.iter().map(|(node, answer)| {
         // Ignore an answer from a different node, which may have taken over this node's address.
         let answer = answer.as_ref().filter(|answer| answer.node == node.node);
@@ -77,7 +77,7 @@ pub(crate) fn understood(said: u32) -> FeatureLevel {
 /// Returns an error message if `command` registers a host that is too old to apply the cluster's log entries. The host
 /// that receives the registration must make this check, because a host on version 0.1.0 does not check its own feature
 /// level.
-pub(crate) fn too_old_to_register(
+pub(crate) fn refusal_if_registering_host_is_too_old(
     table: Option<&ClusterTable>,
     command: &MetaCommand,
     understood: FeatureLevel,
@@ -97,8 +97,8 @@ mod tests {
     use super::*;
     use crate::table::tests::sample;
 
-    fn answer(node: NodeUuid, understands: u32) -> Option<ProbeAnswer> {
-        Some(ProbeAnswer {
+    fn answer(node: NodeUuid, understands: u32) -> Option<ProbedHostInfo> {
+        Some(ProbedHostInfo {
             address: "host-1:7000".into(),
             node,
             zone: String::new(),
@@ -115,12 +115,16 @@ mod tests {
         let (address, zone) = ("host-4:7000".into(), String::new());
         let register = MetaCommand::RegisterNode { node: NodeUuid([4; 16]), address, zone, store: 1 };
         let mut table = sample();
-        assert_eq!(too_old_to_register(Some(&table), &register, understood(0)), None);
+        assert_eq!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(0)), None);
         table.feature_level = FeatureLevel(2);
-        assert!(too_old_to_register(Some(&table), &register, understood(0)).is_some());
-        assert_eq!(too_old_to_register(Some(&table), &register, understood(2)), None);
+        assert!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(0)).is_some());
+        assert_eq!(refusal_if_registering_host_is_too_old(Some(&table), &register, understood(2)), None);
         let project = MetaCommand::CreateProject { project: "other".parse().unwrap() };
-        assert_eq!(too_old_to_register(Some(&table), &project, understood(0)), None, "as an old command line does");
+        assert_eq!(
+            refusal_if_registering_host_is_too_old(Some(&table), &project, understood(0)),
+            None,
+            "as an old command line does"
+        );
     }
 
     #[test]

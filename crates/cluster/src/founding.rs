@@ -18,19 +18,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_raft::{Group, InitializeError, Leadership, PeerAddress};
+use conclave_raft::{Group, InitializeGroupError, Leadership, PeerAddress};
 use conclave_types::{ClusterUuid, NodeUuid, ProjectId, ReplicaId};
 use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::TableWatch;
-use crate::client::{MetaClient, MetaClientError, ProbeAnswer};
+use crate::client::{MetaClient, MetaClientError, ProbedHostInfo};
 use crate::command::{Bootstrap, MetaCommand};
 use crate::identity::metadata_host_count;
 use crate::identity::store::FIRST_STORE;
 use crate::service::{CommitError, MetaEndpoint};
 use crate::table::{Node, NodeState, Replica, Secret, TableError, TokenKey};
-use crate::token::hosts_hash;
+use crate::token::hash_initial_host_list;
 
 /// Interval between probes of initial hosts that are not reachable yet.
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
@@ -112,15 +112,15 @@ impl Founder {
 
     async fn initialise(&self) -> Result<(), FoundingError> {
         while !self.group.is_initialized().await {
-            match self.probe_all().await? {
+            match self.probe_all_initial_hosts().await? {
                 // Initialize the metadata group only if no host has a Raft log for it yet. A host with a log has
                 // already initialized the group, and will contact this host through Raft.
                 Some(answers) if answers.iter().all(|answer| !answer.initialised) => {
                     match self.group.initialize(self.members(&answers)).await {
                         Ok(()) => tracing::info!(members = ?self.hosts, "initialised the metadata group"),
-                        Err(InitializeError::AlreadyInitialized) => {}
-                        Err(InitializeError::Members(reason)) => return Err(FoundingError::Members(reason)),
-                        Err(InitializeError::Stopped) => return Ok(()),
+                        Err(InitializeGroupError::AlreadyInitialized) => {}
+                        Err(InitializeGroupError::Members(reason)) => return Err(FoundingError::Members(reason)),
+                        Err(InitializeGroupError::Stopped) => return Ok(()),
                     }
                 }
                 Some(_) | None => sleep(PROBE_INTERVAL).await,
@@ -147,7 +147,7 @@ impl Founder {
             match state {
                 Leadership::Stopped => return Ok(()),
                 Leadership::Leader { .. } => {
-                    if let Some(answers) = self.probe_all().await? {
+                    if let Some(answers) = self.probe_all_initial_hosts().await? {
                         self.propose(self.bootstrap_command(&answers, cluster, &secret, &token_key)?).await?;
                     }
                 }
@@ -175,7 +175,7 @@ impl Founder {
     }
 
     /// Returns the probe responses of all initial hosts in list order, or `None` if any host is unreachable.
-    async fn probe_all(&self) -> Result<Option<Vec<ProbeAnswer>>, FoundingError> {
+    async fn probe_all_initial_hosts(&self) -> Result<Option<Vec<ProbedHostInfo>>, FoundingError> {
         let probes = self.hosts.iter().map(|host| self.client.probe(host, self.endpoint.node));
         let mut answers = Vec::with_capacity(self.hosts.len());
         for answer in join_all(probes).await {
@@ -190,8 +190,8 @@ impl Founder {
         Ok(Some(answers).filter(|answers| answers.len() == self.hosts.len()))
     }
 
-    fn check(&self, answers: &[ProbeAnswer]) -> Result<(), FoundingError> {
-        let ours = hosts_hash(&self.hosts);
+    fn check(&self, answers: &[ProbedHostInfo]) -> Result<(), FoundingError> {
+        let ours = hash_initial_host_list(&self.hosts);
         let mut addresses: BTreeMap<NodeUuid, &str> = BTreeMap::new();
         for answer in answers {
             let address = answer.address.clone();
@@ -211,8 +211,8 @@ impl Founder {
         Ok(())
     }
 
-    fn members(&self, answers: &[ProbeAnswer]) -> BTreeMap<ReplicaId, PeerAddress> {
-        let member = |(replica, answer): (Replica, &ProbeAnswer)| {
+    fn members(&self, answers: &[ProbedHostInfo]) -> BTreeMap<ReplicaId, PeerAddress> {
+        let member = |(replica, answer): (Replica, &ProbedHostInfo)| {
             (replica.replica, PeerAddress { node: Some(replica.node), address: answer.address.clone() })
         };
         meta_replicas(answers).into_iter().zip(answers).map(member).collect()
@@ -220,7 +220,7 @@ impl Founder {
 
     fn bootstrap_command(
         &self,
-        answers: &[ProbeAnswer],
+        answers: &[ProbedHostInfo],
         cluster: ClusterUuid,
         secret: &Secret,
         token_key: &TokenKey,
@@ -252,9 +252,12 @@ impl Founder {
 
 /// Returns the initial metadata replicas, one on each of the first three or five initial hosts. Replica ids start at 1
 /// and follow the order of the host list.
-fn meta_replicas(answers: &[ProbeAnswer]) -> Vec<Replica> {
-    let replica =
-        |(id, answer): (u64, &ProbeAnswer)| Replica { replica: ReplicaId(id), node: answer.node, store: FIRST_STORE };
+fn meta_replicas(answers: &[ProbedHostInfo]) -> Vec<Replica> {
+    let replica = |(id, answer): (u64, &ProbedHostInfo)| Replica {
+        replica: ReplicaId(id),
+        node: answer.node,
+        store: FIRST_STORE,
+    };
     (1..).zip(answers).take(metadata_host_count(answers.len())).map(replica).collect()
 }
 

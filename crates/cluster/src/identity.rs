@@ -19,7 +19,7 @@ use conclave_types::{ClusterUuid, NodeUuid, ReplicaId};
 use parking_lot::Mutex;
 
 use crate::token::{ClusterToken, Purpose};
-use file::FolderRecord;
+use file::IdentityFileRecord;
 use store::FIRST_STORE;
 pub use store::{StoreInvalidator, Successor};
 
@@ -136,7 +136,7 @@ pub struct DataFolder {
 #[derive(Debug)]
 struct Identity {
     path: PathBuf,
-    record: Mutex<FolderRecord>,
+    record: Mutex<IdentityFileRecord>,
 }
 
 impl DataFolder {
@@ -148,7 +148,7 @@ impl DataFolder {
         let file = path.join(FILE);
         match fs::read(&file) {
             Ok(bytes) => {
-                let record = FolderRecord::decode(&bytes, &file)?;
+                let record = IdentityFileRecord::decode(&bytes, &file)?;
                 check(&path, &record, token, &origin)?;
                 Ok(DataFolder::new(path, record))
             }
@@ -158,14 +158,17 @@ impl DataFolder {
     }
 
     /// Opens the data folder of an existing node. Reads from the folder whether the node founded or joined its cluster.
-    pub fn open_known(path: impl Into<PathBuf>, token: &ClusterToken) -> Result<DataFolder, FolderError> {
+    pub fn open_existing_node_folder(
+        path: impl Into<PathBuf>,
+        token: &ClusterToken,
+    ) -> Result<DataFolder, FolderError> {
         let path = path.into();
         let file = path.join(FILE);
         let bytes = match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FolderError::Unknown { path }),
             read => read.map_err(|source| io_error(&file, "reading", source))?,
         };
-        let record = FolderRecord::decode(&bytes, &file)?;
+        let record = IdentityFileRecord::decode(&bytes, &file)?;
         check(&path, &record, token, &record.origin)?;
         Ok(DataFolder::new(path, record))
     }
@@ -175,7 +178,7 @@ impl DataFolder {
         let mut record = self.identity.record.lock();
         let file = self.path().join(FILE);
         let bytes = fs::read(&file).map_err(|source| io_error(&file, "reading", source))?;
-        *record = FolderRecord::decode(&bytes, &file)?;
+        *record = IdentityFileRecord::decode(&bytes, &file)?;
         Ok(())
     }
 
@@ -213,7 +216,7 @@ impl DataFolder {
         check_empty(&path)?;
         let mut node = [0; 16];
         getrandom::fill(&mut node)?;
-        let record = FolderRecord {
+        let record = IdentityFileRecord {
             node: NodeUuid(node),
             cluster: None,
             token_proof: token.proof(Purpose::Folder, &[]),
@@ -226,7 +229,7 @@ impl DataFolder {
         Ok(DataFolder::new(path, record))
     }
 
-    fn new(path: PathBuf, record: FolderRecord) -> DataFolder {
+    fn new(path: PathBuf, record: IdentityFileRecord) -> DataFolder {
         let origin = record.origin.clone();
         DataFolder { identity: Arc::new(Identity { path, record: Mutex::new(record) }), origin }
     }
@@ -235,7 +238,10 @@ impl DataFolder {
 impl Identity {
     /// Applies `change` to the identity record. Writes the identity file before it updates the copy in memory. Writes
     /// nothing if the record is unchanged.
-    fn change(&self, change: impl FnOnce(&mut FolderRecord) -> Result<(), FolderError>) -> Result<(), FolderError> {
+    fn change(
+        &self,
+        change: impl FnOnce(&mut IdentityFileRecord) -> Result<(), FolderError>,
+    ) -> Result<(), FolderError> {
         let mut present = self.record.lock();
         let mut next = present.clone();
         change(&mut next)?;
@@ -247,7 +253,7 @@ impl Identity {
     }
 }
 
-fn check(path: &Path, record: &FolderRecord, token: &ClusterToken, origin: &Origin) -> Result<(), FolderError> {
+fn check(path: &Path, record: &IdentityFileRecord, token: &ClusterToken, origin: &Origin) -> Result<(), FolderError> {
     if !token.is_valid_proof(&record.token_proof, Purpose::Folder, &[]) {
         return Err(FolderError::Token { path: path.into() });
     }
@@ -280,7 +286,7 @@ fn check_empty(path: &Path) -> Result<(), FolderError> {
 }
 
 /// Replaces the identity file atomically: syncs the new file, renames it, then syncs the folder.
-fn write_record(folder: &Path, record: &FolderRecord) -> Result<(), FolderError> {
+fn write_record(folder: &Path, record: &IdentityFileRecord) -> Result<(), FolderError> {
     let (new, file) = (folder.join(NEW_FILE), folder.join(FILE));
     let mut written = fs::File::create(&new).map_err(|source| io_error(&new, "creating", source))?;
     written

@@ -39,12 +39,12 @@ impl LeaderHints {
     }
 
     /// Returns the highest feature level that a host supports, or the lowest level if the host has not reported one.
-    pub fn level_supported_by(&self, address: &str) -> FeatureLevel {
+    pub fn feature_level_of_host(&self, address: &str) -> FeatureLevel {
         self.levels.get(address).copied().unwrap_or(FeatureLevel::FIRST)
     }
 
     /// Records the feature level that the host at `address` reports. Returns true if the recorded level changed.
-    pub fn record_level(&mut self, address: &str, level: FeatureLevel) -> bool {
+    pub fn record_host_feature_level(&mut self, address: &str, level: FeatureLevel) -> bool {
         self.levels.insert(address.to_owned(), level) != Some(level)
     }
 

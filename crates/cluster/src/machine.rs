@@ -42,7 +42,7 @@ impl MetaMachine {
         Ok((MetaMachine { engine, table, published }, watch))
     }
 
-    fn apply_one(&mut self, command: &MetaCommand) -> MetaReply {
+    fn apply_meta_command(&mut self, command: &MetaCommand) -> MetaReply {
         let revision = |table: &Option<Arc<ClusterTable>>| table.as_ref().map(|table| table.revision);
         match apply(self.table.as_deref(), command)? {
             Applied::Changed(table) => {
@@ -64,7 +64,7 @@ impl StateMachine for MetaMachine {
         for entry in entries {
             let command = MetaCommand::decode(&entry.payload)
                 .map_err(|error| StateMachineError::Entry { index: entry.index, reason: error.to_string() })?;
-            let reply = self.apply_one(&command);
+            let reply = self.apply_meta_command(&command);
             if let Err(refusal) = &reply {
                 tracing::info!(index = entry.index, %refusal, "a metadata command was refused");
             }

@@ -68,7 +68,7 @@ pub fn listed(table: &ClusterTable, group: GroupId) -> Members {
 
 /// Returns the next membership action for a group that this replica leads. Addresses are not compared, because peers
 /// are looked up by node id.
-pub fn next_step(status: &GroupStatus, listed: &Members) -> Step {
+pub fn next_membership_step(status: &GroupStatus, listed: &Members) -> Step {
     // A valid table lists at least one member. Never change a group to an empty membership.
     if listed.is_empty() {
         return Step::Done;
@@ -114,7 +114,7 @@ async fn apply_membership_steps(group: &Group, table: &TableWatch) -> Reconciled
     let mut changes = 0;
     loop {
         let listed = table.borrow().as_deref().map(|table| listed(table, group.id())).unwrap_or_default();
-        let step = next_step(&group.status(), &listed);
+        let step = next_membership_step(&group.status(), &listed);
         let taken = match step {
             Step::Done => return Reconciled::Equal { changes },
             Step::Wait => {
@@ -180,30 +180,30 @@ mod tests {
     fn new_member_is_added_as_learner_and_promoted_once_caught_up() {
         let listed = members(&[1, 2, 9]);
         let added = Step::Add(ReplicaId(9), listed[&ReplicaId(9)].clone());
-        assert_eq!(next_step(&status(&[1, 2, 3], &[], &[]), &listed), added);
+        assert_eq!(next_membership_step(&status(&[1, 2, 3], &[], &[]), &listed), added);
         for behind in [&[][..], &[(9, None)], &[(9, Some(743))]] {
-            assert_eq!(next_step(&status(&[1, 2, 3], &[9], behind), &listed), Step::Wait, "{behind:?}");
+            assert_eq!(next_membership_step(&status(&[1, 2, 3], &[9], behind), &listed), Step::Wait, "{behind:?}");
         }
         let vote = Step::Vote(ids(&[1, 2, 9]));
-        assert_eq!(next_step(&status(&[1, 2, 3], &[9], &[(9, Some(744))]), &listed), vote);
-        assert_eq!(next_step(&status(&[1, 2, 9], &[], &[]), &listed), Step::Done);
+        assert_eq!(next_membership_step(&status(&[1, 2, 3], &[9], &[(9, Some(744))]), &listed), vote);
+        assert_eq!(next_membership_step(&status(&[1, 2, 9], &[], &[]), &listed), Step::Done);
     }
 
     #[test]
     fn change_interrupted_in_joint_consensus_is_completed() {
         let listed = members(&[1, 2, 9]);
         let between = GroupStatus { changing: true, ..status(&[1, 2, 3, 9], &[], &[]) };
-        assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
+        assert_eq!(next_membership_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
         // The union of the old and new voters already equals the members that the cluster table lists. But the group is
         // still in joint consensus, so the leader must complete the membership change.
         let between = GroupStatus { changing: true, ..status(&[1, 2, 9], &[], &[]) };
-        assert_eq!(next_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
+        assert_eq!(next_membership_step(&between, &listed), Step::Vote(ids(&[1, 2, 9])));
     }
 
     #[test]
     fn learners_not_listed_in_the_cluster_table_are_removed_before_other_changes() {
         let listed = members(&[1, 2, 9]);
-        assert_eq!(next_step(&status(&[1, 2, 3], &[7, 8, 9], &[]), &listed), Step::Remove(ids(&[7, 8])));
-        assert_eq!(next_step(&status(&[1, 2, 3], &[], &[]), &members(&[])), Step::Done);
+        assert_eq!(next_membership_step(&status(&[1, 2, 3], &[7, 8, 9], &[]), &listed), Step::Remove(ids(&[7, 8])));
+        assert_eq!(next_membership_step(&status(&[1, 2, 3], &[], &[]), &members(&[])), Step::Done);
     }
 }

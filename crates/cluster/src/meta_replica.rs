@@ -19,7 +19,7 @@ use crate::cluster::StartError;
 use crate::identity::DataFolder;
 use crate::identity::store::FIRST_STORE;
 use crate::machine::MetaMachine;
-use crate::membership::{Reconciled, Step, listed, next_step, reconcile};
+use crate::membership::{Reconciled, Step, listed, next_membership_step, reconcile};
 use crate::service::MetaEndpoint;
 use crate::table_client::TableClient;
 
@@ -109,7 +109,7 @@ pub(crate) async fn keep_membership_in_sync(group: Group, mut table: TableWatch)
     loop {
         let leads = matches!(*leadership.borrow_and_update(), Leadership::Leader { .. });
         let wanted = table.borrow_and_update().as_deref().map(|table| listed(table, group.id()));
-        let is_due = leads && wanted.is_some_and(|wanted| next_step(&group.status(), &wanted) != Step::Done);
+        let is_due = leads && wanted.is_some_and(|wanted| next_membership_step(&group.status(), &wanted) != Step::Done);
         if is_due {
             match reconcile(&group, &table, RECONCILE_TIMEOUT).await {
                 Reconciled::Equal { .. } | Reconciled::NotLeading => {}

@@ -37,7 +37,7 @@ pub(crate) async fn detect_other_cluster(
     loop {
         let answers = join_all(others.iter().map(|address| client.probe(address, asking))).await;
         let clusters = answers.into_iter().map(|answer| answer.ok().and_then(|answer| answer.cluster));
-        match compare_clusters(&clusters.collect::<Vec<_>>(), ours) {
+        match compare_peer_cluster_ids_with_ours(&clusters.collect::<Vec<_>>(), ours) {
             Verdict::Ours => return None,
             Verdict::Theirs(theirs) => return Some(theirs),
             Verdict::Unknown => sleep(RETRY_INTERVAL).await,
@@ -52,7 +52,7 @@ enum Verdict {
     Unknown,
 }
 
-fn compare_clusters(clusters: &[Option<ClusterUuid>], ours: ClusterUuid) -> Verdict {
+fn compare_peer_cluster_ids_with_ours(clusters: &[Option<ClusterUuid>], ours: ClusterUuid) -> Verdict {
     if clusters.contains(&Some(ours)) {
         return Verdict::Ours;
     }
@@ -70,10 +70,10 @@ mod tests {
     #[test]
     fn data_folder_is_wrong_only_if_all_other_hosts_report_the_same_foreign_cluster_id() {
         let [a, b, c] = [1, 2, 3].map(|byte| ClusterUuid([byte; 16]));
-        assert_eq!(compare_clusters(&[Some(b), Some(b)], a), Verdict::Theirs(b));
-        assert_eq!(compare_clusters(&[Some(b), Some(a)], a), Verdict::Ours);
+        assert_eq!(compare_peer_cluster_ids_with_ours(&[Some(b), Some(b)], a), Verdict::Theirs(b));
+        assert_eq!(compare_peer_cluster_ids_with_ours(&[Some(b), Some(a)], a), Verdict::Ours);
         for unclear in [[None, None], [Some(b), None], [Some(b), Some(c)]] {
-            assert_eq!(compare_clusters(&unclear, a), Verdict::Unknown, "{unclear:?}");
+            assert_eq!(compare_peer_cluster_ids_with_ours(&unclear, a), Verdict::Unknown, "{unclear:?}");
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::token::{ClusterToken, Purpose, from_hex, hex};
 pub const METADATA_KEY: &str = "conclave-cluster-proof";
 
 /// Returns the value that a caller sends under [`METADATA_KEY`].
-pub fn metadata_value(token: &ClusterToken) -> MetadataValue<Ascii> {
+pub fn token_proof_header_value(token: &ClusterToken) -> MetadataValue<Ascii> {
     hex(&token.proof(Purpose::Meta, &[])).parse().expect("hexadecimal digits are valid metadata")
 }
 

@@ -19,7 +19,7 @@ use tonic::{Request, Response, Status};
 use crate::TableWatch;
 use crate::client::LEADER_KEY;
 use crate::command::MetaCommand;
-use crate::feature_level::{too_old_to_register, understood};
+use crate::feature_level::{refusal_if_registering_host_is_too_old, understood};
 use crate::leaders::{LeaderHint, LeaderHints};
 use crate::machine::{MetaOutcome, MetaReply};
 use crate::proof;
@@ -132,7 +132,7 @@ impl MetaService for MetaEndpoint {
             let response = WatchTableResponse { table: Some(table.to_wire()) };
             Some((Ok(response), (watch, table.revision)))
         });
-        Ok(Response::new(self.until_cancelled(tables)))
+        Ok(Response::new(self.end_stream_when_service_is_cancelled(tables)))
     }
 
     type WatchLeadersStream = Answers<WatchLeadersResponse>;
@@ -149,7 +149,7 @@ impl MetaService for MetaEndpoint {
             let list = leaders.borrow_and_update().iter().map(LeaderHint::to_wire).collect();
             Some((Ok(WatchLeadersResponse { leaders: list, feature_level: FeatureLevel::LATEST.0 }), leaders))
         });
-        Ok(Response::new(self.until_cancelled(lists)))
+        Ok(Response::new(self.end_stream_when_service_is_cancelled(lists)))
     }
 
     async fn propose(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
@@ -164,7 +164,9 @@ impl MetaService for MetaEndpoint {
         {
             return Err(Status::unavailable(format!("it belongs to another cluster, {}", table.cluster)));
         }
-        if let Some(reason) = too_old_to_register(table.as_deref(), &command, understood(feature_level)) {
+        if let Some(reason) =
+            refusal_if_registering_host_is_too_old(table.as_deref(), &command, understood(feature_level))
+        {
             return Err(Status::failed_precondition(reason));
         }
         let outcome = self.commit(&command).await.map_err(status)?;
@@ -173,7 +175,7 @@ impl MetaService for MetaEndpoint {
 }
 
 impl MetaEndpoint {
-    fn until_cancelled<T: Send + 'static>(
+    fn end_stream_when_service_is_cancelled<T: Send + 'static>(
         &self,
         answers: impl Stream<Item = Result<T, Status>> + Send + 'static,
     ) -> Answers<T> {

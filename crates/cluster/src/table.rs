@@ -246,7 +246,7 @@ impl ClusterTable {
             }
         }
         self.check_nodes()?;
-        self.token_keys.values().try_for_each(|key| self.check_key(key))
+        self.token_keys.values().try_for_each(|key| self.check_token_signing_key(key))
     }
 
     fn check_nodes(&self) -> Result<(), TableError> {
@@ -278,7 +278,7 @@ impl ClusterTable {
         Ok(())
     }
 
-    fn check_key(&self, key: &TokenKey) -> Result<(), TableError> {
+    fn check_token_signing_key(&self, key: &TokenKey) -> Result<(), TableError> {
         if key.secret.bytes().len() < MIN_KEY_BYTES {
             return Err(TableError::new("token_key.secret", format!("must have at least {MIN_KEY_BYTES} bytes")));
         }

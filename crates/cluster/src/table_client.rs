@@ -43,11 +43,11 @@ pub struct TableClient {
 impl TableClient {
     /// Starts to follow the cluster that the hosts at `seeds` belong to. Must be called within a runtime.
     pub fn start(seeds: Vec<String>, token: ClusterToken) -> TableClient {
-        TableClient::start_with(seeds, MetaClient::new(token))
+        TableClient::start_with_meta_client(seeds, MetaClient::new(token))
     }
 
     /// Starts to follow the cluster, using the given `client`.
-    pub fn start_with(seeds: Vec<String>, client: MetaClient) -> TableClient {
+    pub fn start_with_meta_client(seeds: Vec<String>, client: MetaClient) -> TableClient {
         let (table_sender, table) = watch::channel(None);
         let (leaders_sender, leaders) = watch::channel(Arc::default());
         let cancelled = CancellationToken::new();
@@ -61,9 +61,9 @@ impl TableClient {
             cancelled: cancelled.clone(),
         });
         for turn in 0..TABLE_STREAMS {
-            follower.spawn(follower.clone().follow_table(turn));
+            follower.spawn(follower.clone().stream_table_with_reconnect(turn));
         }
-        follower.spawn(follower.clone().follow_all_leaders());
+        follower.spawn(follower.clone().stream_leader_hints_from_all_hosts());
         TableClient {
             follower,
             table,
@@ -77,7 +77,7 @@ impl TableClient {
     /// Replaces the current cluster table with `table` if `table` is newer. Used for tables that did not arrive through
     /// this client's own streams.
     pub(crate) fn offer(&self, table: Arc<ClusterTable>) {
-        self.follower.update_table(table, "this host");
+        self.follower.replace_table_if_newer(table, "this host");
     }
 
     /// Returns a watch on the newest cluster table. It holds `None` until the cluster exists and one of its hosts was
@@ -115,7 +115,7 @@ impl Follower {
         });
     }
 
-    async fn follow_table(self: Arc<Self>, first_turn: usize) {
+    async fn stream_table_with_reconnect(self: Arc<Self>, first_turn: usize) {
         let mut turn = first_turn;
         let mut pause = Backoff::default();
         loop {
@@ -163,7 +163,7 @@ impl Follower {
             {
                 let table = ClusterTable::from_wire(response.table.unwrap_or_default())
                     .map_err(|error| MetaClientError::Refused { reason: error.to_string() })?;
-                self.update_table(Arc::new(table), address);
+                self.replace_table_if_newer(Arc::new(table), address);
                 heard = Received::Something;
             }
             Ok(())
@@ -172,7 +172,7 @@ impl Follower {
         heard
     }
 
-    fn update_table(&self, table: Arc<ClusterTable>, address: &str) {
+    fn replace_table_if_newer(&self, table: Arc<ClusterTable>, address: &str) {
         self.table.send_if_modified(|current| match current {
             Some(current) if current.cluster != table.cluster => {
                 tracing::error!(address, ours = %current.cluster, theirs = %table.cluster, "a host serves another cluster");
@@ -187,7 +187,7 @@ impl Follower {
     }
 
     /// Keeps one leader hint stream open to each currently known host.
-    async fn follow_all_leaders(self: Arc<Self>) {
+    async fn stream_leader_hints_from_all_hosts(self: Arc<Self>) {
         let mut table = self.table.subscribe();
         let mut followed: BTreeMap<String, DropGuard> = BTreeMap::new();
         loop {
@@ -199,7 +199,7 @@ impl Follower {
                     let follower = self.clone();
                     let own = cancelled.clone();
                     self.tasks.spawn(async move {
-                        own.run_until_cancelled(follower.follow_leaders(&address)).await;
+                        own.run_until_cancelled(follower.stream_leader_hints_with_reconnect(&address)).await;
                     });
                     cancelled.drop_guard()
                 });
@@ -221,10 +221,10 @@ impl Follower {
         }
     }
 
-    async fn follow_leaders(&self, address: &str) {
+    async fn stream_leader_hints_with_reconnect(&self, address: &str) {
         let mut pause = Backoff::default();
         loop {
-            match self.receive_leaders(address).await {
+            match self.receive_leader_hints(address).await {
                 Received::Something => pause.reset(),
                 Received::Nothing => {}
             }
@@ -232,7 +232,7 @@ impl Follower {
         }
     }
 
-    async fn receive_leaders(&self, address: &str) -> Received {
+    async fn receive_leader_hints(&self, address: &str) -> Received {
         let mut heard = Received::Nothing;
         let ended = async {
             let mut stream = self.client.watch_leaders(address).await?;
@@ -245,7 +245,7 @@ impl Follower {
                 let level = understood(response.feature_level);
                 self.leaders.send_if_modified(|known| {
                     let known = Arc::make_mut(known);
-                    known.record_level(address, level) | known.merge(hints)
+                    known.record_host_feature_level(address, level) | known.merge(hints)
                 });
                 heard = Received::Something;
             }

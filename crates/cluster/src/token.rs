@@ -94,7 +94,7 @@ impl fmt::Debug for ClusterToken {
 
 /// Hashes the list of initial hosts, so that hosts can check that they were given the same list. Order matters, because
 /// a host's position in the list determines the id of its metadata replica.
-pub(crate) fn hosts_hash(hosts: &[String]) -> [u8; 32] {
+pub(crate) fn hash_initial_host_list(hosts: &[String]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for host in hosts {
         hash.update((host.len() as u64).to_be_bytes());
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn hosts_hash_depends_on_host_order() {
         let list = |hosts: &[&str]| hosts.iter().map(|host| host.to_string()).collect::<Vec<_>>();
-        assert_ne!(hosts_hash(&list(&["a:1", "b:1"])), hosts_hash(&list(&["b:1", "a:1"])));
+        assert_ne!(hash_initial_host_list(&list(&["a:1", "b:1"])), hash_initial_host_list(&list(&["b:1", "a:1"])));
         assert_eq!(from_hex(&hex(&[9; 32])), Some([9; 32]));
         assert_eq!(from_hex("zz"), None);
     }

@@ -28,7 +28,7 @@ use crate::split::part::{Parts, Sizes};
 use crate::structure::Bounds;
 use dependencies::Applicable;
 pub use left_out::LeftOut;
-use left_out::RootFinder;
+use left_out::RootTypeNameFinder;
 
 /// The result of [`accept`] for one update.
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
     let largest = max_bytes.min(MAX_UPDATE_BYTES);
     let sizes = Sizes { usual: largest.min(UPDATE_PART_BYTES), largest };
     let Applicable { update: applicable, flawed, missing } = dependencies::applicable(update, known)?;
-    let mut finder = RootFinder::new(update);
+    let mut finder = RootTypeNameFinder::new(update);
     let mut left_out: Vec<LeftOut> = flawed.into_iter().map(|flawed| finder.flawed(flawed)).collect();
     let (applicable, survey) = shallow(applicable, &mut finder, &mut left_out)?;
 
@@ -74,7 +74,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
     }
     let mut parts = Parts::new(&applicable, sizes);
     visit_blocks_in_causal_order(&applicable, &survey, |block| parts.add(block))?;
-    left_out.extend(parts.take_too_large().into_iter().map(|part| finder.too_large(part, largest)));
+    left_out.extend(parts.take_oversized_elements().into_iter().map(|part| finder.too_large(part, largest)));
     let mut deleted = survey.deleted;
     let mut repair = None;
     if !left_out.is_empty() {
@@ -94,7 +94,7 @@ pub fn accept(update: &Bytes, known: Option<&Clocks>, max_bytes: usize) -> Resul
 /// Removes the shared types that are nested deeper than `MAX_NESTED_TYPES` from the update.
 fn shallow(
     update: Bytes,
-    finder: &mut RootFinder<'_>,
+    finder: &mut RootTypeNameFinder<'_>,
     left_out: &mut Vec<LeftOut>,
 ) -> Result<(Bytes, Survey), UpdateError> {
     let surveyed = survey(&update, Bounds::MESSAGE)?;
@@ -103,10 +103,10 @@ fn shallow(
     }
     let mut places = Places::for_stored_document();
     let shallow = places.add(&update, &surveyed)?;
-    let too_deep = places.take_too_deep();
+    let too_deep = places.take_too_deeply_nested_elements();
     let shallow = (!too_deep.is_empty()).then(|| Bytes::from(shallow.into_owned()));
     let Some(shallow) = shallow else { return Ok((update, surveyed)) };
-    left_out.extend(too_deep.into_iter().map(|clocks| finder.too_deep(clocks)));
+    left_out.extend(too_deep.into_iter().map(|clocks| finder.describe_too_deeply_nested_elements(clocks)));
     let surveyed = survey(&shallow, Bounds::MESSAGE)?;
     Ok((shallow, surveyed))
 }

@@ -83,11 +83,11 @@ pub fn clocks_of(piece: &[u8]) -> Result<UpdateClocks, UpdateError> {
 ///
 /// For a 20-byte keystroke update, validation takes 0.12 us and the whole call 3 us.
 pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
-    let survey = survey_and_check_nesting(update, Bounds::UPDATE)?;
+    let survey = parse_update_and_check_nesting(update, Bounds::UPDATE)?;
     let decoded = guard::catch(|| Update::decode_v1(update));
     let decoded = decoded.map_err(|panic| UpdateError::Unreadable(panic.to_string()))?;
     let decoded = decoded.map_err(|error| UpdateError::Unreadable(error.to_string()))?;
-    trial_apply::apply_to_stub(update, &survey, decoded)?;
+    trial_apply::test_update_on_stub_document(update, &survey, decoded)?;
     Ok(survey.clocks)
 }
 
@@ -112,12 +112,12 @@ pub(crate) struct Survey {
 
 /// Parses the update with [`survey`]. If it inserts more shared types than the nesting limit, also checks how deeply
 /// they are nested.
-pub(crate) fn survey_and_check_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
+pub(crate) fn parse_update_and_check_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
     let survey = survey(piece, bounds)?;
     if survey.types > MAX_NESTED_TYPES {
         let mut places = Places::for_stored_document();
         places.add(piece, &survey)?;
-        if !places.take_too_deep().is_empty() {
+        if !places.take_too_deeply_nested_elements().is_empty() {
             return Err(UpdateError::TypeNesting { limit: MAX_NESTED_TYPES });
         }
     }
@@ -169,7 +169,7 @@ impl Visitor for Surveyor {
         Ok(())
     }
 
-    fn deleted_client(&mut self, client: YjsClient) {
+    fn begin_client_in_delete_set(&mut self, client: YjsClient) {
         self.deleted_clients.push(client);
     }
 

@@ -15,7 +15,7 @@ use conclave_types::{AddedClocks, YjsClient};
 
 use crate::admission::UpdateError;
 use crate::gather;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use crate::structure::{self, Block, Bounds, Content, Place, Visitor, walk};
 
 /// Ranges of deleted clocks.
@@ -150,13 +150,13 @@ pub(crate) fn joined(mut ranges: Vec<AddedClocks>) -> Vec<AddedClocks> {
 pub(crate) fn write_deletions(ranges: Vec<AddedClocks>, bytes: &mut Vec<u8>) {
     let ranges = joined(ranges);
     let clients = || ranges.chunk_by(|one, next| one.client == next.client);
-    write_number(bytes, clients().count() as u64);
+    write_varint(bytes, clients().count() as u64);
     for ranges in clients() {
-        write_number(bytes, ranges[0].client.0);
-        write_number(bytes, ranges.len() as u64);
+        write_varint(bytes, ranges[0].client.0);
+        write_varint(bytes, ranges.len() as u64);
         for AddedClocks { from, to, .. } in ranges {
-            write_number(bytes, *from);
-            write_number(bytes, to - from);
+            write_varint(bytes, *from);
+            write_varint(bytes, to - from);
         }
     }
 }

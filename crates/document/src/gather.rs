@@ -10,7 +10,7 @@ use bytes::Bytes;
 use conclave_types::YjsClient;
 
 use crate::admission::UpdateError;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use crate::structure::{self, Block, Bounds, Id, Place, Visitor};
 
 /// A merged update and the number of original updates in it.
@@ -139,7 +139,7 @@ impl Section {
     }
 
     fn add(&mut self, update: &[u8], block: &Block) {
-        let typed = structure::text_of(update, block);
+        let typed = structure::header_and_text_of_string_block(update, block);
         let last = Id { client: block.client, clock: self.to.wrapping_sub(1) };
         self.to = block.clock + block.len;
         match (&mut self.text, typed, block.place) {
@@ -149,23 +149,23 @@ impl Section {
                 open.text.push_str(more);
             }
             (_, Some((head, text)), place) => {
-                self.end_text();
+                self.flush_pending_text_block();
                 self.count += 1;
                 let right = if let Place::Beside { right, .. } = place { right } else { None };
                 self.text = Some(Text { head: head.to_vec(), right, text: text.to_owned() });
             }
             (_, None, _) => {
-                self.end_text();
+                self.flush_pending_text_block();
                 self.count += 1;
                 self.blocks.extend_from_slice(&update[block.bytes.0..block.bytes.1]);
             }
         }
     }
 
-    fn end_text(&mut self) {
+    fn flush_pending_text_block(&mut self) {
         let Some(Text { head, text, .. }) = self.text.take() else { return };
         self.blocks.extend(head);
-        write_number(&mut self.blocks, text.len() as u64);
+        write_varint(&mut self.blocks, text.len() as u64);
         self.blocks.extend(text.as_bytes());
     }
 }
@@ -177,22 +177,22 @@ fn encode(
     most_bytes: usize,
 ) -> Bytes {
     let mut update = Vec::with_capacity(most_bytes);
-    write_number(&mut update, sections.len() as u64);
+    write_varint(&mut update, sections.len() as u64);
     for (client, mut section) in sections.into_iter().rev() {
-        section.end_text();
+        section.flush_pending_text_block();
         for number in [section.count, client.0, section.from] {
-            write_number(&mut update, number);
+            write_varint(&mut update, number);
         }
         update.extend(section.blocks);
     }
-    write_number(&mut update, deleted.len() as u64);
+    write_varint(&mut update, deleted.len() as u64);
     for (client, mut ranges) in deleted.into_iter().rev() {
         join(&mut ranges);
-        write_number(&mut update, client.0);
-        write_number(&mut update, ranges.len() as u64);
+        write_varint(&mut update, client.0);
+        write_varint(&mut update, ranges.len() as u64);
         for (from, to) in ranges {
-            write_number(&mut update, from);
-            write_number(&mut update, to - from);
+            write_varint(&mut update, from);
+            write_varint(&mut update, to - from);
         }
     }
     debug_assert!(update.len() <= most_bytes, "what is gathered is not longer than its parts");
@@ -269,7 +269,7 @@ mod tests {
                 admit(&update).expect("it may be stored");
                 prop_assert!(count == 1 || update.len() <= max_bytes);
                 apply(&mut together, [&update]);
-                prop_assert!(!together.has_pending());
+                prop_assert!(!together.has_updates_awaiting_dependencies());
             }
             prop_assert_eq!((together.text(ROOT), together.clocks()), (apart.text(ROOT), apart.clocks()));
             let all = Default::default();

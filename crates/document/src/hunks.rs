@@ -33,7 +33,11 @@ pub fn hunks(old: &[u32], new: &[u32]) -> Vec<Hunk> {
 /// Compares lines first, then words, then characters. Starting with lines keeps the parts that a person would consider
 /// unchanged. It also makes the cost for a long text depend on the number of lines.
 pub fn text_hunks(old: &[u32], new: &[u32], same: Vec<(usize, usize)>) -> Vec<Hunk> {
-    let by_words = |hunk| refine(old, new, hunk, |before, next| is_word(before) != is_word(next) || !is_word(next));
+    let by_words = |hunk| {
+        refine(old, new, hunk, |before, next| {
+            is_alphanumeric_code_point(before) != is_alphanumeric_code_point(next) || !is_alphanumeric_code_point(next)
+        })
+    };
     let by_lines = |_: &[u32], _: &[u32], gap: Hunk, found: &mut Vec<Hunk>| {
         let lines = refine(old, new, gap, |before, _| before == u32::from('\n'));
         let words = lines.into_iter().flat_map(by_words);
@@ -44,7 +48,7 @@ pub fn text_hunks(old: &[u32], new: &[u32], same: Vec<(usize, usize)>) -> Vec<Hu
     found
 }
 
-fn is_word(character: u32) -> bool {
+fn is_alphanumeric_code_point(character: u32) -> bool {
     char::from_u32(character).is_some_and(char::is_alphanumeric)
 }
 
@@ -152,7 +156,7 @@ fn follow(old: &[u32], new: &[u32]) -> Option<Vec<(usize, usize)>> {
             }
             reach[diagonal] = left;
             if left >= old.len() && right >= new.len() {
-                return Some(walk_back(old, new, &trace, middle));
+                return Some(backtrack_matched_index_pairs(old, new, &trace, middle));
             }
         }
         trace.push(reach[middle - edits..=middle + edits].to_vec());
@@ -160,7 +164,7 @@ fn follow(old: &[u32], new: &[u32]) -> Option<Vec<(usize, usize)>> {
     None
 }
 
-fn walk_back(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> Vec<(usize, usize)> {
+fn backtrack_matched_index_pairs(old: &[u32], new: &[u32], trace: &[Vec<usize>], middle: usize) -> Vec<(usize, usize)> {
     let (mut left, mut right) = (old.len(), new.len());
     let mut pairs = Vec::new();
     for (edits, reach) in trace.iter().enumerate().rev() {

@@ -51,5 +51,5 @@ pub use replica::{Edit, Replica, ReplicaError};
 pub use restore::{RestoreError, State, restore};
 pub use split::{split, split_allowing_large_elements};
 pub use stack::with_large_stack;
-pub use state_vector::{VectorError, covers, decode_state_vector, encode_state_vector};
+pub use state_vector::{StateVectorError, covers, decode_state_vector, encode_state_vector};
 pub use view::to_json;

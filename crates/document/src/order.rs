@@ -23,7 +23,7 @@ pub fn visit_blocks_in_causal_order(
         let Ok(section) = sections.binary_search_by_key(client, |place| place.client) else { continue };
         let place = &mut sections[section];
         while place.clock < *to {
-            let block = structure::block_at(update, place.position, *client, place.clock)?;
+            let block = structure::parse_block_at_offset(update, place.position, *client, place.clock)?;
             visit(&block)?;
             place.position = block.bytes.1;
             place.clock += block.len;

@@ -113,7 +113,7 @@ impl Places {
     }
 
     /// Takes the list of elements that were garbage-collected because they are nested too deeply.
-    pub fn take_too_deep(&mut self) -> Vec<AddedClocks> {
+    pub fn take_too_deeply_nested_elements(&mut self) -> Vec<AddedClocks> {
         match &mut self.depth {
             Depth::Limited(_) => Vec::new(),
             Depth::Cut(too_deep) => std::mem::take(too_deep),
@@ -200,7 +200,7 @@ impl Places {
                 let of = self.root(&update[name.0..name.1]);
                 (Container::In { of, keyed }, Correction::Stays)
             }
-            Place::Inside { parent, keyed } => match self.type_of(parent) {
+            Place::Inside { parent, keyed } => match self.type_number_of_element(parent) {
                 Some(of) => (Container::In { of, keyed }, Correction::Stays),
                 None => (Container::Gone, Correction::Collected),
             },
@@ -242,7 +242,7 @@ impl Places {
         self.run(id).map_or(Container::In { of: ELSEWHERE, keyed: false }, |run| run.container)
     }
 
-    fn type_of(&self, id: Id) -> Option<TypeNumber> {
+    fn type_number_of_element(&self, id: Id) -> Option<TypeNumber> {
         let Some(run) = self.run(id) else { return Some(INSIDE_ELSEWHERE) };
         run.types.map(|first| first + (id.clock - run.from) as TypeNumber)
     }

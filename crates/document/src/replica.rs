@@ -59,7 +59,7 @@ pub struct Replica {
     texts: HashMap<String, TextRef>,
     /// Index that lets local edits skip the slow position search in yrs. `None` once an update from another client has
     /// been applied.
-    sole_writer: Option<SoleWriter>,
+    sole_writer: Option<SoleWriterTextIndex>,
     /// True if any text may contain a UTF-16 surrogate pair. While this is false, an edit need not check whether it
     /// splits a surrogate pair.
     may_hold_pairs: bool,
@@ -73,7 +73,7 @@ pub struct Replica {
 const MAX_WAITING: usize = 4_096;
 
 #[derive(Default)]
-struct SoleWriter {
+struct SoleWriterTextIndex {
     texts: HashMap<String, Runs>,
     clock: u64,
 }
@@ -85,7 +85,7 @@ impl Replica {
             loaded: Loaded::empty(client),
             client,
             texts: HashMap::new(),
-            sole_writer: Some(SoleWriter::default()),
+            sole_writer: Some(SoleWriterTextIndex::default()),
             may_hold_pairs: false,
             places: Places::default(),
             waiting: Vec::new(),
@@ -132,7 +132,7 @@ impl Replica {
     }
 
     /// Applies an update from another replica and returns its clocks. An update with missing dependencies is buffered
-    /// until they arrive ([`has_pending`](Self::has_pending)).
+    /// until they arrive ([`has_updates_awaiting_dependencies`](Self::has_pending)).
     pub fn apply(&mut self, update: &[u8]) -> Result<UpdateClocks, ReplicaError> {
         let survey = survey(update, Bounds::DOCUMENT)?;
         let clocks = survey.clocks.clone();
@@ -143,10 +143,10 @@ impl Replica {
             self.waiting.push((Bytes::copy_from_slice(update), survey));
             return Ok(clocks);
         }
-        self.apply_ready(update, &survey)?;
+        self.apply_update_with_satisfied_dependencies(update, &survey)?;
         while let Some(at) = self.waiting.iter().position(|(_, survey)| self.has_dependencies_of(&survey.clocks)) {
             let (update, survey) = self.waiting.swap_remove(at);
-            self.apply_ready(&update, &survey)?;
+            self.apply_update_with_satisfied_dependencies(&update, &survey)?;
         }
         Ok(clocks)
     }
@@ -173,7 +173,7 @@ impl Replica {
     }
 
     /// True if any update is waiting for its dependencies.
-    pub fn has_pending(&self) -> bool {
+    pub fn has_updates_awaiting_dependencies(&self) -> bool {
         !self.waiting.is_empty()
     }
 
@@ -199,7 +199,7 @@ impl Replica {
             && clocks.required.iter().all(|required| required.clock <= self.places.end(required.client))
     }
 
-    fn apply_ready(&mut self, update: &[u8], survey: &Survey) -> Result<(), ReplicaError> {
+    fn apply_update_with_satisfied_dependencies(&mut self, update: &[u8], survey: &Survey) -> Result<(), ReplicaError> {
         let added = survey.clocks.added.iter();
         let known: Vec<(YjsClient, u64)> = added.map(|added| (added.client, self.places.end(added.client))).collect();
         let update = self.places.add(update, survey).inspect_err(|_| {
@@ -229,7 +229,7 @@ impl Replica {
     }
 }
 
-impl SoleWriter {
+impl SoleWriterTextIndex {
     fn edit(&mut self, client: YjsClient, root: &str, edits: &[Edit]) -> Result<Vec<u8>, ReplicaError> {
         let runs = self.texts.entry(root.to_owned()).or_default();
         check_edits_in_range(runs.len(), edits)?;

@@ -55,8 +55,8 @@ pub struct State<'a> {
 pub fn restore(present: State<'_>, past: State<'_>, client: YjsClient) -> Result<Option<Bytes>, RestoreError> {
     let (present, past) = (load(present, client)?, load(past, client)?);
     let names: BTreeSet<String> = roots(&present)?.into_iter().chain(roots(&past)?).collect();
-    add_roots(&present, &names)?;
-    add_roots(&past, &names)?;
+    create_missing_root_types(&present, &names)?;
+    create_missing_root_types(&past, &names)?;
     let before = present.read(|txn| txn.snapshot())?;
     let update = transact(past.doc(), |past| {
         transact(present.doc(), |txn| {
@@ -87,7 +87,7 @@ fn roots(loaded: &Loaded) -> Result<Vec<String>, Panicked> {
 }
 
 /// Creates the root types in `names` that yrs does not know yet. An unknown root type is equivalent to an empty one.
-fn add_roots(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> {
+fn create_missing_root_types(loaded: &Loaded, names: &BTreeSet<String>) -> Result<(), Panicked> {
     let known: BTreeSet<String> = roots(loaded)?.into_iter().collect();
     transact(loaded.doc(), |txn| {
         for name in names.difference(&known) {

@@ -9,7 +9,7 @@ pub(crate) mod part;
 use bytes::Bytes;
 use conclave_types::limits::MAX_UPDATE_BYTES;
 
-use crate::admission::{UpdateError, survey_and_check_nesting};
+use crate::admission::{UpdateError, parse_update_and_check_nesting};
 use crate::order::visit_blocks_in_causal_order;
 use crate::structure::Bounds;
 use part::{Parts, Sizes};
@@ -40,17 +40,17 @@ pub fn split_allowing_large_elements(update: &Bytes, usual_bytes: usize) -> Resu
 fn split_with_size_limits(update: &Bytes, sizes: Sizes) -> Result<Vec<Bytes>, UpdateError> {
     let sizes = Sizes { usual: sizes.usual.min(MAX_UPDATE_BYTES), largest: sizes.largest.min(MAX_UPDATE_BYTES) };
     if update.len() <= sizes.usual {
-        match survey_and_check_nesting(update, Bounds::UPDATE) {
+        match parse_update_and_check_nesting(update, Bounds::UPDATE) {
             Ok(_) => return Ok(vec![update.clone()]),
             // An update with too many clients is not an error here: split it into parts with fewer clients each.
             Err(UpdateError::TooManyClients { .. }) => {}
             Err(error) => return Err(error),
         }
     }
-    let survey = survey_and_check_nesting(update, Bounds::MESSAGE)?;
+    let survey = parse_update_and_check_nesting(update, Bounds::MESSAGE)?;
     let mut parts = Parts::new(update, sizes);
     visit_blocks_in_causal_order(update, &survey, |block| parts.add(block))?;
-    if let Some(part) = parts.take_too_large().first() {
+    if let Some(part) = parts.take_oversized_elements().first() {
         return Err(UpdateError::TooLarge { bytes: part.bytes, limit: sizes.largest });
     }
     survey.deleted.iter().try_for_each(|range| parts.delete(range))?;

@@ -14,7 +14,7 @@ use yrs::updates::decoder::Decode;
 use crate::admission::{Survey, UpdateError};
 use crate::guard;
 use crate::load::DocumentError;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use crate::structure::{self, Block, Bounds, Visitor};
 
 /// Maximum number of clients in an update that is passed to yrs without being split. Bounds the recursion depth in yrs.
@@ -43,9 +43,9 @@ fn cut(update: &[u8], steps: &[AddedClocks]) -> Result<Vec<Vec<u8>>, UpdateError
         let bytes = blocks.first().zip(blocks.last()).map_or(0..0, |(first, last)| first.bytes.0..last.bytes.1);
         let mut piece = Vec::with_capacity(bytes.len() + 16);
         piece.push(1);
-        write_number(&mut piece, blocks.len() as u64);
-        write_number(&mut piece, client.0);
-        write_number(&mut piece, *from);
+        write_varint(&mut piece, blocks.len() as u64);
+        write_varint(&mut piece, client.0);
+        write_varint(&mut piece, *from);
         piece.extend(&update[bytes]);
         piece.push(0);
         pieces.push(piece);

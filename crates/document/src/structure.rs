@@ -12,7 +12,7 @@ use conclave_types::YjsClient;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};
 
 use crate::admission::UpdateError;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use cursor::Cursor;
 
 /// Maximum clock of a client. Yjs allows 2^53, but yrs stores 32 bits and compares only 31.
@@ -138,7 +138,7 @@ pub trait Visitor {
     /// Called after all blocks. The delete set starts at byte offset `at`.
     fn deletions(&mut self, _at: usize) {}
     /// Called for each client in the delete set, before its ranges.
-    fn deleted_client(&mut self, _client: YjsClient) {}
+    fn begin_client_in_delete_set(&mut self, _client: YjsClient) {}
     fn deleted(&mut self, _client: YjsClient, _from: u64, _to: u64) {}
 }
 
@@ -162,7 +162,12 @@ pub fn walk(update: &[u8], mut bounds: Bounds, visitor: &mut impl Visitor) -> Re
 }
 
 /// Parses one block again, at a position that [`walk`] reported.
-pub fn block_at(update: &[u8], position: usize, client: YjsClient, clock: u64) -> Result<Block, UpdateError> {
+pub fn parse_block_at_offset(
+    update: &[u8],
+    position: usize,
+    client: YjsClient,
+    clock: u64,
+) -> Result<Block, UpdateError> {
     match read_block(&mut Cursor::at(update, position), client, clock)? {
         (block, None) => Ok(block),
         (_, Some(flaw)) => Err(flaw),
@@ -177,8 +182,8 @@ pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Resul
     place(&mut cursor, info)?;
     let mut bytes = vec![info & CONTENT_BITS | HAS_LEFT | if right.is_some() { HAS_RIGHT } else { 0 }];
     for id in [left].into_iter().chain(right) {
-        write_number(&mut bytes, id.client.0);
-        write_number(&mut bytes, id.clock);
+        write_varint(&mut bytes, id.client.0);
+        write_varint(&mut bytes, id.clock);
     }
     bytes.extend(&update[cursor.position()..end]);
     Ok(bytes)
@@ -192,12 +197,12 @@ pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     place(&mut cursor, info)?;
     let mut bytes = vec![info & !CONTENT_BITS | content::DELETED];
     bytes.extend(&update[begin + 1..cursor.position()]);
-    write_number(&mut bytes, block.len);
+    write_varint(&mut bytes, block.len);
     Ok(bytes)
 }
 
 /// Returns the header bytes and the text of a string block. Returns `None` for other content and for map entries.
-pub fn text_of<'a>(update: &'a [u8], block: &Block) -> Option<(&'a [u8], &'a str)> {
+pub fn header_and_text_of_string_block<'a>(update: &'a [u8], block: &Block) -> Option<(&'a [u8], &'a str)> {
     let mut cursor = Cursor::at(update, block.bytes.0);
     let info = cursor.byte().ok()?;
     if info & CONTENT_BITS != content::STRING || info & HAS_KEY != 0 {
@@ -300,7 +305,7 @@ fn deleted(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visi
     if ranges == 0 {
         return Err(UpdateError::Empty);
     }
-    visitor.deleted_client(client);
+    visitor.begin_client_in_delete_set(client);
     let mut last = 0;
     for _ in 0..ranges {
         let from = cursor.number()?;

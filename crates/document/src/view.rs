@@ -110,7 +110,7 @@ fn nested_array_to_json(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
 }
 
 /// True if a nested array is rendered as a JSON array, that is, if it contains no text or XML.
-pub fn is_list(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
+pub fn array_has_no_text_or_xml(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
     let pieces = TextRef::from(BranchPtr::from(elements.as_ref())).diff(txn, YChange::identity);
     !pieces.iter().any(|piece| is_text(&piece.insert) || is_xml(&piece.insert))
 }

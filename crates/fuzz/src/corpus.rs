@@ -47,7 +47,7 @@ fn update_from_hex_line(line: &str) -> Bytes {
 pub fn typed() -> Vec<Bytes> {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(PathBuf::from(folder).join(TRACE)).expect("a recorded trace"),
-        None => generated_typing(),
+        None => generate_typing_updates(),
     }
 }
 
@@ -70,7 +70,7 @@ fn patch(patch: &Value) -> Edit {
 }
 
 /// Generates typing updates: mostly appends, with some edits at random positions and some deletions.
-fn generated_typing() -> Vec<Bytes> {
+fn generate_typing_updates() -> Vec<Bytes> {
     const WORDS: [&str; 6] = ["a", "e", " ", "the ", "𝄞", "Größe"];
     let (mut random, mut replica) = (Random::new(0x5eed), Replica::new(YjsClient(2_718_281_828)));
     // Track each character's length in UTF-16 units, so that edits start and end on character boundaries. The replica

@@ -63,12 +63,12 @@ impl World {
     fn block(&mut self, at: (u64, u64), bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
         if random.once_in(25) {
             bytes.push(0);
-            return put_length(bytes, random);
+            return put_random_length(bytes, random);
         }
         let kind = random.pick(&[1_u8, 3, 4, 4, 4, 4, 5, 6, 7, 7, 7, 8, 8, 8, 9]);
         self.place(kind, bytes, random);
         match kind {
-            1 => return put_length(bytes, random),
+            1 => return put_random_length(bytes, random),
             3 => put_text(bytes, "\u{1}\u{2}"),
             4 => {
                 let text = random.pick(&TEXTS);
@@ -113,8 +113,8 @@ impl World {
         let keyed = random.once_in(2);
         bytes.push(kind | u8::from(keyed) << 5);
         match self.types.len() {
-            0 => put_root(bytes, random),
-            _ if random.once_in(3) => put_root(bytes, random),
+            0 => put_random_root_name(bytes, random),
+            _ if random.once_in(3) => put_random_root_name(bytes, random),
             _ => {
                 bytes.push(0);
                 put_id(bytes, random.pick(&self.types));
@@ -149,7 +149,7 @@ impl World {
     }
 }
 
-fn put_length(bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
+fn put_random_length(bytes: &mut Vec<u8>, random: &mut Random) -> u64 {
     let length = 1 + random.below(5) as u64;
     put_number(bytes, length);
     length
@@ -160,7 +160,7 @@ fn put_id(bytes: &mut Vec<u8>, (client, clock): (u64, u64)) {
     put_number(bytes, clock);
 }
 
-fn put_root(bytes: &mut Vec<u8>, random: &mut Random) {
+fn put_random_root_name(bytes: &mut Vec<u8>, random: &mut Random) {
     bytes.push(1);
     put_text(bytes, random.pick(&ROOTS));
 }

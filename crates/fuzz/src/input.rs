@@ -51,10 +51,10 @@ impl Input {
 
     /// Decodes the output of [`encode`](Self::encode), ignoring trailing bytes left by an earlier input.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let parts = take_number(&mut bytes)?;
+        let parts = take_little_endian_u64(&mut bytes)?;
         let mut input = Self::default();
         for _ in 0..parts {
-            let length = take_number(&mut bytes)?;
+            let length = take_little_endian_u64(&mut bytes)?;
             let (part, rest) = bytes.split_at_checked(length)?;
             input.parts.push(Bytes::copy_from_slice(part));
             bytes = rest;
@@ -63,7 +63,7 @@ impl Input {
     }
 }
 
-fn take_number(bytes: &mut &[u8]) -> Option<usize> {
+fn take_little_endian_u64(bytes: &mut &[u8]) -> Option<usize> {
     let (number, rest) = bytes.split_first_chunk::<8>()?;
     *bytes = rest;
     usize::try_from(u64::from_le_bytes(*number)).ok()

@@ -161,7 +161,7 @@ impl Worker {
     }
 
     fn run(mut self, job: &Job) -> Result<ExitCode> {
-        keep_panics_quiet();
+        install_recording_panic_hook();
         let began = Instant::now();
         let mut told = began;
         for number in 0.. {
@@ -178,7 +178,7 @@ impl Worker {
             self.current.write_all_at(&self.written, 0).context("cannot write the input")?;
             let Ok(outcome) = catch_unwind(AssertUnwindSafe(|| self.target.run(&input))) else {
                 say(&self.progress.line())?;
-                say(&format!("{BROKEN}{}", last_panic()))?;
+                say(&format!("{BROKEN}{}", last_panic_message()))?;
                 return Ok(ExitCode::FAILURE);
             };
             self.count(outcome, before.elapsed());
@@ -231,13 +231,13 @@ fn say(line: &str) -> Result<()> {
 /// the message of an uncaught panic is reported.
 static LAST_PANIC: Mutex<String> = Mutex::new(String::new());
 
-fn keep_panics_quiet() {
+fn install_recording_panic_hook() {
     std::panic::set_hook(Box::new(|panic| {
         *LAST_PANIC.lock().unwrap_or_else(PoisonError::into_inner) = panic.to_string().replace('\n', " ");
     }));
 }
 
-fn last_panic() -> String {
+fn last_panic_message() -> String {
     LAST_PANIC.lock().unwrap_or_else(PoisonError::into_inner).clone()
 }
 

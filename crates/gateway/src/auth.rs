@@ -63,11 +63,11 @@ impl Authority {
 
     /// Verifies `authorization: Bearer <token>`.
     pub fn admit(&self, headers: &HeaderMap) -> Result<Caller, ApiError> {
-        self.admit_token(bearer(headers)?)
+        self.authenticate_token(bearer(headers)?)
     }
 
     /// Verifies a token.
-    pub fn admit_token(&self, token: &str) -> Result<Caller, ApiError> {
+    pub fn authenticate_token(&self, token: &str) -> Result<Caller, ApiError> {
         let table = self.table.borrow().clone().ok_or_else(ApiError::no_leader)?;
         let keys = Keys { table: &table, audience: self.audience.as_deref() };
         let claims = conclave_auth::verify(token, &keys, self.clock.wall())?;

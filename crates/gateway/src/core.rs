@@ -16,7 +16,7 @@ use crate::GatewayOptions;
 use crate::jitter::Jitter;
 use crate::levels::Levels;
 use crate::pool::Pool;
-use crate::retained::RetainedBudget;
+use crate::retained::ResendMemoryBudget;
 use crate::routing::Router;
 
 /// Settings of the retry budget that all calls of a gateway share. The budget allows 10 retries per second, plus 20% of
@@ -32,7 +32,7 @@ pub struct Core {
     pub levels: Arc<Levels>,
     pub pool: Pool,
     pub retries: TpsBudget,
-    pub retained: Arc<RetainedBudget>,
+    pub retained: Arc<ResendMemoryBudget>,
     pub instruments: Arc<GatewayInstruments>,
     pub jitter: Jitter,
     /// Cancelling this token ends all sessions and streams.
@@ -57,7 +57,7 @@ impl Core {
             levels: Arc::default(),
             pool: Pool::new(options.network.clone()),
             retries: TpsBudget::new(RETRY_WINDOW, RETRIES_PER_SECOND, RETRIED_SHARE),
-            retained: RetainedBudget::new(options.retained_bytes),
+            retained: ResendMemoryBudget::new(options.retained_bytes),
             instruments: Arc::default(),
             jitter: Jitter::new(options.seed),
             closing: CancellationToken::new(),

@@ -105,7 +105,7 @@ impl Service<Request<Body>> for Edge {
 
     fn call(&mut self, request: Request<Body>) -> Handled {
         if request.uri().path().starts_with("/conclave.v1.") {
-            let calls = if is_native(&request) { &self.guarded } else { &self.web };
+            let calls = if is_native_grpc_request(&request) { &self.guarded } else { &self.web };
             Box::pin(calls.clone().oneshot(request))
         } else if websocket::is_editor_endpoint(request.uri().path()) {
             let answer = websocket::accept(&self.core, &self.authority, request);
@@ -148,7 +148,7 @@ async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
     let answer = answer(&call, method, body).instrument(span.clone()).await;
     let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
     trace::ended(&span, code);
-    core.instruments.call_ended(path, code, core.clock.monotonic().saturating_sub(began));
+    core.instruments.record_finished_call(path, code, core.clock.monotonic().saturating_sub(began));
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
@@ -170,7 +170,7 @@ async fn answer(call: &Call<'_>, method: &Method, body: Body) -> Result<Response
 }
 
 /// True if the request is native gRPC over HTTP/2, and not gRPC-Web.
-fn is_native(request: &Request<Body>) -> bool {
+fn is_native_grpc_request(request: &Request<Body>) -> bool {
     let kind = request.headers().get(CONTENT_TYPE).map(HeaderValue::as_bytes).unwrap_or_default();
     request.version() == Version::HTTP_2 && request.method() == http::Method::POST && !kind.starts_with(GRPC_WEB)
 }

@@ -83,7 +83,7 @@ impl Gateway {
         tokio::select! {
             () = server => {}
             () = closing => {}
-            ((), ()) = join(follow(&core, table, leaders), become_ready(&core, &health)) => {}
+            ((), ()) = join(follow(&core, table, leaders), report_ready_once_shard_map_arrives(&core, &health)) => {}
         }
     }
 }
@@ -109,7 +109,7 @@ async fn beside(options: &GatewayOptions) -> (HealthReporter, Routes) {
 }
 
 /// Reports the gateway as ready once it has a shard map.
-async fn become_ready(core: &Core, health: &HealthReporter) {
+async fn report_ready_once_shard_map_arrives(core: &Core, health: &HealthReporter) {
     core.router.wait_for_newer_map(None).await;
     health.set_service_status(READY, ServingStatus::Serving).await;
 }
@@ -126,7 +126,7 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
         // Tell the router again about every reported leader. An earlier iteration may have skipped a leader whose host
         // was not in the shard map yet.
         for hint in hints.iter() {
-            if let Some(host) = core.router.host_named(hint.shard, &hint.address) {
+            if let Some(host) = core.router.find_shard_host_by_address_or_uuid(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });
             }
         }

@@ -40,7 +40,7 @@ pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
     match headers.get(GRPC_ENCODING) {
         Some(encoding) if encoding == "gzip" => {
             let received = BytesMut::with_capacity(PREFIX_BYTES);
-            Body::new(InflatedBody { body: body.fuse(), received, messages })
+            Body::new(DecompressingBody { body: body.fuse(), received, messages })
         }
         _ => body,
     }
@@ -48,14 +48,14 @@ pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
 
 /// A request body that decompresses one message at a time. A few compressed kilobytes may hold many large messages, so
 /// decompressing them together could use too much memory.
-struct InflatedBody {
+struct DecompressingBody {
     body: Fuse<Body>,
     /// Received bytes that were not yielded yet.
     received: BytesMut,
     messages: Messages,
 }
 
-impl InflatedBody {
+impl DecompressingBody {
     /// Returns true if the received messages may be decompressed now.
     fn may_decompress_now(&self) -> bool {
         // Stop waiting for the end of the request once more than one maximum-size message is buffered. Pass the data on
@@ -65,7 +65,7 @@ impl InflatedBody {
     }
 }
 
-impl http_body::Body for InflatedBody {
+impl http_body::Body for DecompressingBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -80,7 +80,7 @@ impl http_body::Body for InflatedBody {
                 // Ignore frames without data. Only trailers have no data, and gRPC requests have no trailers.
                 Some(Ok(frame)) => self.received.put(frame.into_data().unwrap_or_default()),
                 None if !self.received.is_empty() => {
-                    return Poll::Ready(Some(Ok(Frame::data(last_message(&mut self.received)))));
+                    return Poll::Ready(Some(Ok(Frame::data(next_message_after_body_end(&mut self.received)))));
                 }
                 end => return Poll::Ready(end),
             }
@@ -94,7 +94,7 @@ const INCOMPLETE: [u8; 1] = [0];
 
 /// Removes and returns the next message in `received`, after the request body has ended. Returns `INCOMPLETE` if only
 /// part of a message remains.
-fn last_message(received: &mut BytesMut) -> Bytes {
+fn next_message_after_body_end(received: &mut BytesMut) -> Bytes {
     next_message(received).unwrap_or_else(|| {
         received.clear();
         Bytes::from_static(&INCOMPLETE)

@@ -27,7 +27,7 @@ impl Levels {
     pub fn update(&self, table: &ClusterTable, hints: &LeaderHints) {
         *self.0.write() = (table.feature_level < FeatureLevel::LATEST).then(|| {
             let nodes = table.nodes.values().filter(|node| node.state != NodeState::Gone);
-            let hosts = nodes.map(|node| (node.address.clone(), hints.level_supported_by(&node.address))).collect();
+            let hosts = nodes.map(|node| (node.address.clone(), hints.feature_level_of_host(&node.address))).collect();
             Upgrading { cluster: table.feature_level, hosts }
         });
     }

@@ -50,9 +50,9 @@ struct Connection {
 
 /// Counts one open stream on a connection until it is dropped.
 #[derive(Debug)]
-pub struct StreamGuard(Arc<AtomicUsize>);
+pub struct OpenStreamGuard(Arc<AtomicUsize>);
 
-impl Drop for StreamGuard {
+impl Drop for OpenStreamGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -60,7 +60,7 @@ impl Drop for StreamGuard {
 
 /// A host's response whose headers have arrived, and a guard that counts the response as an open stream of its
 /// connection. Hold the guard until the body has been read.
-pub type Opened = (http::Response<Body>, StreamGuard);
+pub type Opened = (http::Response<Body>, OpenStreamGuard);
 
 impl Pool {
     pub fn new(network: Network) -> Self {
@@ -73,11 +73,11 @@ impl Pool {
             tracing::warn!(address = %address, "host address is not a valid URI");
             return Err(Failure::NotSent);
         };
-        let (channel, guard) = host.least_loaded();
+        let (channel, guard) = host.least_loaded_connection();
         match channel.oneshot(request).await {
             Ok(response) => Ok((response, guard)),
             Err(error) => {
-                tracing::debug!(address = %address, error = %DisplayChain(&error), "call to host failed");
+                tracing::debug!(address = %address, error = %DisplayErrorChain(&error), "call to host failed");
                 Err(failure(&error))
             }
         }
@@ -113,14 +113,14 @@ impl HostConnections {
         Some(HostConnections { connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect() })
     }
 
-    fn least_loaded(&self) -> (Channel, StreamGuard) {
+    fn least_loaded_connection(&self) -> (Channel, OpenStreamGuard) {
         let connection = self
             .connections
             .iter()
             .min_by_key(|connection| connection.streams.load(Ordering::Relaxed))
             .expect("a host has connections");
         connection.streams.fetch_add(1, Ordering::Relaxed);
-        (connection.channel.clone(), StreamGuard(connection.streams.clone()))
+        (connection.channel.clone(), OpenStreamGuard(connection.streams.clone()))
     }
 }
 
@@ -140,9 +140,9 @@ fn failure(error: &(dyn std::error::Error + 'static)) -> Failure {
 }
 
 /// Displays an error and its chain of sources on one line.
-struct DisplayChain<'a>(&'a (dyn std::error::Error + 'static));
+struct DisplayErrorChain<'a>(&'a (dyn std::error::Error + 'static));
 
-impl std::fmt::Display for DisplayChain<'_> {
+impl std::fmt::Display for DisplayErrorChain<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}", self.0)?;
         let mut next = self.0.source();
@@ -213,7 +213,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let _entered = runtime.enter();
         let host = HostConnections::new("127.0.0.1:1", &Network::System).unwrap();
-        let guards: Vec<_> = (0..8).map(|_| host.least_loaded().1).collect();
+        let guards: Vec<_> = (0..8).map(|_| host.least_loaded_connection().1).collect();
         assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 2));
         drop(guards);
         assert!(host.connections.iter().all(|connection| connection.streams.load(Ordering::Relaxed) == 0));

@@ -10,16 +10,16 @@ const LONG_LIVED_DIVISOR: usize = 2;
 /// A limit on the memory that holds requests for resending, shared by all sessions and server streams. Each session or
 /// stream must release the bytes that it reserved.
 #[derive(Debug)]
-pub struct RetainedBudget {
+pub struct ResendMemoryBudget {
     used: AtomicUsize,
     /// The bytes of `used` that are reserved until a stream ends, for example for subscriptions.
     long_lived: AtomicUsize,
     limit: usize,
 }
 
-impl RetainedBudget {
+impl ResendMemoryBudget {
     pub fn new(limit_bytes: usize) -> Arc<Self> {
-        Arc::new(RetainedBudget { used: AtomicUsize::new(0), long_lived: AtomicUsize::new(0), limit: limit_bytes })
+        Arc::new(ResendMemoryBudget { used: AtomicUsize::new(0), long_lived: AtomicUsize::new(0), limit: limit_bytes })
     }
 
     pub fn has_room(&self) -> bool {
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn long_lived_requests_use_at_most_half_of_the_budget() {
-        let budget = RetainedBudget::new(100);
+        let budget = ResendMemoryBudget::new(100);
         assert!(budget.reserve_long_lived(30));
         budget.take(60);
         assert!(budget.reserve_long_lived(20), "whatever comes and goes");

@@ -94,7 +94,7 @@ impl Failure {
 
 /// True if a host may return this status before it has checked whether the request is a retry. For example, an "expired
 /// token" error on a retry does not reveal whether the first attempt took effect.
-pub fn precedes_deduplication(status: &Status) -> bool {
+pub fn may_be_returned_before_duplicate_check(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
         // A new leader may not know yet that the feature level has risen.
@@ -110,11 +110,11 @@ pub fn next(failure: &Failure, repeat: Repeat) -> Next {
         (Failure::NotSent, _) => Next::ProbeAnother,
         (Failure::Cut, Repeat::Idempotent) => Next::ProbeAnother,
         (Failure::Cut, Repeat::NonIdempotent) => Next::Unknown,
-        (Failure::Refused(refusal), _) => after_refusal(refusal, repeat),
+        (Failure::Refused(refusal), _) => next_action_after_error_status(refusal, repeat),
     }
 }
 
-fn after_refusal(refusal: &Refusal, repeat: Repeat) -> Next {
+fn next_action_after_error_status(refusal: &Refusal, repeat: Repeat) -> Next {
     match refusal.reason {
         Some(ErrorReason::NotLeader) if refusal.leader.is_some() => Next::Follow,
         Some(ErrorReason::NotLeader) => Next::WaitForLeader,
@@ -180,14 +180,14 @@ mod tests {
 
     #[test]
     fn expired_token_and_overload_errors_leave_an_earlier_attempts_outcome_unknown() {
-        assert!(precedes_deduplication(&ApiError::token_expired().into()));
-        assert!(precedes_deduplication(&ApiError::overloaded(Duration::ZERO).into()));
-        assert!(!precedes_deduplication(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
+        assert!(may_be_returned_before_duplicate_check(&ApiError::token_expired().into()));
+        assert!(may_be_returned_before_duplicate_check(&ApiError::overloaded(Duration::ZERO).into()));
+        assert!(!may_be_returned_before_duplicate_check(&ApiError::new(ErrorReason::EtagMismatch, "").into()));
     }
 
     #[test]
     fn refusal_of_a_new_method_does_not_reveal_an_earlier_attempts_outcome() {
-        assert!(precedes_deduplication(&ApiError::new(ErrorReason::NotYetAvailable, "").into()));
+        assert!(may_be_returned_before_duplicate_check(&ApiError::new(ErrorReason::NotYetAvailable, "").into()));
     }
 
     #[test]

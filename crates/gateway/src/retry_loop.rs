@@ -168,7 +168,7 @@ impl<'a> RetryLoop<'a> {
             Next::Unknown => return ControlFlow::Break(Verdict::Unknown),
             Next::Follow => {
                 self.hops += 1;
-                match self.named_leader(&failed.failure).filter(|_| self.hops <= MAX_HOPS) {
+                match self.leader_named_in_redirect(&failed.failure).filter(|_| self.hops <= MAX_HOPS) {
                     Some(leader) => self.asked = Some(leader),
                     None => {
                         self.hops = 0;
@@ -179,7 +179,7 @@ impl<'a> RetryLoop<'a> {
             Next::WaitForLeader => {
                 // The host that reported no leader may have just started and not know the leader yet. If the router
                 // knows a leader, try that one without waiting.
-                if let Some(leader) = self.other_serving_leader() {
+                if let Some(leader) = self.ready_leader_unless_just_tried() {
                     self.asked = Some(leader);
                     return self.continue_unless_timed_out(final_verdict);
                 }
@@ -202,7 +202,7 @@ impl<'a> RetryLoop<'a> {
                 let spent = !self.core.retries.withdraw();
                 self.select_next_host();
                 let all_suspect = self.asked.as_ref().is_none_or(|host| self.core.router.is_suspect(host.node));
-                if (spent || all_suspect) && self.wait_for_leader_news(self.leader_retry_delay()).await {
+                if (spent || all_suspect) && self.wait_for_leader_announcement(self.leader_retry_delay()).await {
                     self.asked = self.core.router.first(self.shard);
                 }
             }
@@ -223,7 +223,7 @@ impl<'a> RetryLoop<'a> {
     /// Returns the shard's leader if the router knows that it is serving. Returns `None` if the last attempt already
     /// went to that leader. The router's information may be stale, so this also returns `None` after `MAX_HOPS`
     /// consecutive changes of host.
-    fn other_serving_leader(&mut self) -> Option<ShardHost> {
+    fn ready_leader_unless_just_tried(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
         self.hops += 1;
@@ -232,9 +232,9 @@ impl<'a> RetryLoop<'a> {
 
     /// Returns the leader named in a rejection and records it in the router. Returns `None` if that host is not a
     /// replica in the current shard map, was just tried, or is suspected to be down.
-    fn named_leader(&self, failure: &Failure) -> Option<ShardHost> {
+    fn leader_named_in_redirect(&self, failure: &Failure) -> Option<ShardHost> {
         let Failure::Refused(Refusal { leader: Some(named), .. }) = failure else { return None };
-        let leader = self.core.router.host_named(self.shard, &named.name)?;
+        let leader = self.core.router.find_shard_host_by_address_or_uuid(self.shard, &named.name)?;
         self.core.router.hear(self.shard, LeaderHint { node: leader.node, term: named.term });
         let asked = self.asked.as_ref().is_some_and(|asked| asked.node == leader.node);
         (!asked && !self.core.router.is_suspect(leader.node)).then_some(leader)
@@ -257,14 +257,14 @@ impl<'a> RetryLoop<'a> {
     /// Waits up to `most` for a new leader to announce itself, and selects that leader for the next attempt. On
     /// timeout, selects the shard's next replica.
     async fn wait_for_leader(&mut self, most: Duration) {
-        if self.wait_for_leader_news(most).await {
+        if self.wait_for_leader_announcement(most).await {
             self.asked = self.core.router.first(self.shard);
         } else {
             self.select_next_host();
         }
     }
 
-    async fn wait_for_leader_news(&self, most: Duration) -> bool {
+    async fn wait_for_leader_announcement(&self, most: Duration) -> bool {
         tokio::select! {
             () = self.core.router.wait_for_new_serving_leader(self.shard) => true,
             () = self.wait(most) => false,

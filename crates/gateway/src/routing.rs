@@ -141,7 +141,7 @@ impl Router {
     /// Returns the leader if it is known to be serving and is not suspected to be down.
     pub fn serving(&self, shard: ShardId) -> Option<ShardHost> {
         let known = self.known(shard).filter(|known| known.serves && !self.is_suspect(known.hint.node))?;
-        self.host_of(shard, known.hint.node)
+        self.find_shard_host_by_node(shard, known.hint.node)
     }
 
     /// Waits until a new leader of the shard announces that it is serving. A new leader announces itself as soon as it
@@ -167,7 +167,9 @@ impl Router {
         loop {
             let hint = self.known(shard).map(|known| known.hint);
             let newer = hint.filter(|hint| hint.node != node && hint.term > known_term);
-            if let Some((hint, host)) = newer.and_then(|hint| Some((hint, self.host_of(shard, hint.node)?))) {
+            if let Some((hint, host)) =
+                newer.and_then(|hint| Some((hint, self.find_shard_host_by_node(shard, hint.node)?)))
+            {
                 return (host, hint.term);
             }
             // The router owns the sender, so the wait cannot fail.
@@ -179,7 +181,7 @@ impl Router {
         self.hints.lock().get(&shard).copied()
     }
 
-    fn host_of(&self, shard: ShardId, node: NodeUuid) -> Option<ShardHost> {
+    fn find_shard_host_by_node(&self, shard: ShardId, node: NodeUuid) -> Option<ShardHost> {
         let map = self.map()?;
         map.shards.get(usize::from(shard.0))?.iter().find(|host| host.node == node).cloned()
     }
@@ -235,7 +237,7 @@ impl Router {
     }
 
     /// Returns the shard's host whose address or node uuid is `name`.
-    pub fn host_named(&self, shard: ShardId, name: &str) -> Option<ShardHost> {
+    pub fn find_shard_host_by_address_or_uuid(&self, shard: ShardId, name: &str) -> Option<ShardHost> {
         let map = self.map()?;
         let hosts = map.shards.get(usize::from(shard.0))?;
         hosts.iter().find(|host| *host.address == *name || name.parse() == Ok(host.node)).cloned()

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_proto::envelope::{ClientEnvelope, peek_field_1};
+use conclave_proto::envelope::{ClientEnvelope, peek_resource_name};
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{GoAway, Hello, ServerFrame, server_frame};
 use conclave_telemetry::instruments::GatewayInstruments;
@@ -94,11 +94,11 @@ impl Client {
     async fn read(&mut self) -> Result<Run, End> {
         match wire::read(&mut self.body).await {
             Read::Data(bytes) => {
-                self.deframer.push(bytes).map_err(|error| End::Status(unary::frame_refused("frame", error)))
+                self.deframer.push(bytes).map_err(|error| End::Status(unary::status_from_frame_error("frame", error)))
             }
             Read::End(_) => {
                 self.open = false;
-                self.deframer.finish().map_err(|error| End::Status(unary::frame_refused("frame", error)))?;
+                self.deframer.finish().map_err(|error| End::Status(unary::status_from_frame_error("frame", error)))?;
                 Ok(Run::default())
             }
             Read::Broken => Err(End::ClientGone),
@@ -154,8 +154,8 @@ impl Session {
                 body: Some(conclave_proto::v1::client_frame::Body::Hello(Hello {
                     room: self.room.clone(),
                     resume_token: token.clone(),
-                    sent_sequence: self.ledger.highest_sent(),
-                    unanswered: self.ledger.has_durable(),
+                    sent_sequence: self.ledger.highest_sent_sequence(),
+                    unanswered: self.ledger.has_unanswered_durable_frame(),
                 })),
                 ..Default::default()
             }),
@@ -176,10 +176,10 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
     let token = session.and_then(|session| session.resume_token);
     let parts = match end {
         End::ClientGone => return,
-        End::Status(status) => vec![final_status(status, token)],
+        End::Status(status) => vec![trailers_with_resume_token(status, token)],
         End::Closing => {
             let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
-            vec![Part::Data(go_away(wait)), final_status(ApiError::draining().into(), token)]
+            vec![Part::Data(go_away(wait)), trailers_with_resume_token(ApiError::draining().into(), token)]
         }
     };
     for part in parts {
@@ -235,7 +235,7 @@ async fn attaching<'a>(
     onward: &'a Onward,
     session: &Session,
 ) -> Result<Attaching<'a>, Status> {
-    let room = unary::room_of(&session.room)?;
+    let room = unary::room_name_from_resource(&session.room)?;
     let shard = unary::shard_of(core, caller, &room).await?;
     Ok(Attaching { core, onward, shard })
 }
@@ -245,7 +245,7 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
     let (hello_frame, rest) = first.split_first();
     let envelope = ClientEnvelope::peek(hello_frame.single()).map_err(ApiError::from)?;
     let hello = envelope.hello().ok_or_else(ApiError::hello_expected)?;
-    let room = peek_field_1(hello).map_err(ApiError::from)?.unwrap_or_default().to_owned();
+    let room = peek_resource_name(hello).map_err(ApiError::from)?.unwrap_or_default().to_owned();
     let hello = Hello::decode(hello).map_err(|_| unary::malformed("not a Hello"))?;
     let session = Session {
         hello: hello_frame.copied(),
@@ -261,7 +261,7 @@ fn open(core: &Core, first: Run) -> Result<(Session, Run), Status> {
     Ok((session, rest))
 }
 
-fn final_status(mut status: Status, token: Option<Bytes>) -> Part {
+fn trailers_with_resume_token(mut status: Status, token: Option<Bytes>) -> Part {
     // Attach the resume token to errors after which the client can resume the session. This includes UNAUTHENTICATED,
     // after which the client can resume with a new participant token.
     if let (Code::Unavailable | Code::Unauthenticated, Some(token)) = (status.code(), token) {

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_proto::envelope::{NO_CREATE, peek_field_1, peek_revision, with_after_revision};
+use conclave_proto::envelope::{NO_CREATE, peek_resource_name, peek_revision, with_after_revision};
 use conclave_proto::events::EventBatch;
 use conclave_proto::methods::{Method, Resume};
 use conclave_proto::status::ApiError;
@@ -39,9 +39,9 @@ use tonic::{Code, Status};
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, Run, framed, prefixed};
-use crate::pool::StreamGuard;
+use crate::pool::OpenStreamGuard;
 use crate::reply::{PendingStream, Reply};
-use crate::retained::RetainedBudget;
+use crate::retained::ResendMemoryBudget;
 use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
 use crate::session::{MAX_HOST_FRAME_BYTES, RECONNECT_DELAY_MS};
@@ -123,7 +123,7 @@ async fn drive<'a>(
         };
         *refuse = None;
         let host = opened.host.clone();
-        let (taken, stopped) = asked.forward_elements(opened, &retry_loop, to_client).await;
+        let (taken, stopped) = asked.forward_responses_to_client(opened, &retry_loop, to_client).await;
         match stopped {
             Stopped::Ended(status) => return status,
             Stopped::Lost(lost) => {
@@ -143,7 +143,7 @@ async fn drive<'a>(
 struct Opened {
     host: ShardHost,
     body: Body,
-    _guard: StreamGuard,
+    _guard: OpenStreamGuard,
 }
 
 /// Tells whether a host sent any responses before its stream stopped.
@@ -180,8 +180,8 @@ impl<'a> StreamCall<'a> {
         body: Body,
     ) -> Result<Self, Status> {
         let request = unary::collect(body).await?;
-        let resource = peek_field_1(request.single()).map_err(ApiError::from)?.unwrap_or_default();
-        let room = unary::room_of(resource)?;
+        let resource = peek_resource_name(request.single()).map_err(ApiError::from)?.unwrap_or_default();
+        let room = unary::room_name_from_resource(resource)?;
         let request = Request::keep(request.single(), core.retained.clone())?;
         let shard = unary::shard_of(core, caller, &room).await?;
         Ok(StreamCall { core, onward, method, shard, request, revision: 0 })
@@ -222,7 +222,7 @@ impl<'a> StreamCall<'a> {
 
     /// Forwards the host's responses to the client until the stream stops, or until the gateway learns that another
     /// host leads the shard.
-    async fn forward_elements(
+    async fn forward_responses_to_client(
         &mut self,
         mut opened: Opened,
         retry_loop: &RetryLoop<'_>,
@@ -237,7 +237,7 @@ impl<'a> StreamCall<'a> {
                 read = wire::read(&mut opened.body) => read,
                 (leader, term) = &mut led_elsewhere => return (taken, Stopped::Lost(Failed::deposed(&leader, term))),
                 () = tokio::time::sleep(self.core.options.max_stream_idle) => {
-                    if to_client.send(Part::Data(self.empty_batch())).await.is_err() {
+                    if to_client.send(Part::Data(self.keep_alive_response())).await.is_err() {
                         return (taken, Stopped::Ended(Status::cancelled(CLIENT_GONE)));
                     }
                     continue;
@@ -269,7 +269,7 @@ impl<'a> StreamCall<'a> {
     /// Encodes a keep-alive response: no events, and the last revision that the client has received.
     /// `FollowMessagesResponse` can stand in for the response of every streaming method, because all use the same field
     /// numbers.
-    fn empty_batch(&self) -> Bytes {
+    fn keep_alive_response(&self) -> Bytes {
         let body = Some(follow_messages_response::Body::EventBatch(EventBatch::default()));
         framed(&FollowMessagesResponse { revision: self.cursor(), body })
     }
@@ -316,11 +316,11 @@ fn ended(status: Option<Status>) -> Stopped {
 struct Request {
     /// A copy of the request, so that the receive buffer can be freed.
     message: Bytes,
-    budget: Arc<RetainedBudget>,
+    budget: Arc<ResendMemoryBudget>,
 }
 
 impl Request {
-    fn keep(message: &[u8], budget: Arc<RetainedBudget>) -> Result<Self, Status> {
+    fn keep(message: &[u8], budget: Arc<ResendMemoryBudget>) -> Result<Self, Status> {
         if !budget.reserve_long_lived(message.len()) {
             return Err(ApiError::overloaded(OVERLOADED_FOR).into());
         }

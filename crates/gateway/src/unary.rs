@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
-use conclave_proto::envelope::peek_field_1;
+use conclave_proto::envelope::peek_resource_name;
 use conclave_proto::methods::Method;
 use conclave_proto::status::{ApiError, reason_of};
 use conclave_proto::v1::ErrorReason;
@@ -22,7 +22,7 @@ use tower::retry::budget::Budget;
 use crate::auth::Caller;
 use crate::core::Core;
 use crate::frames::{Deframer, FrameError, PREFIX_BYTES, Run};
-use crate::retry::{Repeat, precedes_deduplication};
+use crate::retry::{Repeat, may_be_returned_before_duplicate_check};
 use crate::retry_loop::{Failed, RetryLoop, Verdict};
 use crate::routing::ShardHost;
 use crate::wire::{self, Onward, Read};
@@ -75,8 +75,8 @@ impl<'a> Call<'a> {
     /// prefix. `method` describes the fields that determine whether a retry is safe.
     pub async fn forward_to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
         let message = first_message_payload(&request)?;
-        let resource = peek_field_1(message).map_err(ApiError::from)?.unwrap_or_default();
-        let room = room_of(resource)?;
+        let resource = peek_resource_name(message).map_err(ApiError::from)?.unwrap_or_default();
+        let room = room_name_from_resource(resource)?;
         let is_write = method.request_id_field.is_some();
         let is_known = method.request_id_field.is_none_or(|field| has_request_id(message, field))
             && !method.at_most_once_field.is_some_and(|field| is_bool_field_true(message, field));
@@ -107,7 +107,7 @@ impl<'a> Call<'a> {
         loop {
             let host = retry_loop.target().map_err(|_| Status::from(ApiError::no_leader()))?;
             let failed = match self
-                .within_deadline(self.attempt_until_leader_changes(shard, &host, request.clone(), repeat))
+                .run_until_deadline(self.attempt_until_leader_changes(shard, &host, request.clone(), repeat))
                 .await
             {
                 None => return Err(late(repeat)),
@@ -120,7 +120,7 @@ impl<'a> Call<'a> {
             in_doubt |= is_write && failed.failure.may_have_taken_effect();
             if let ControlFlow::Break(verdict) = retry_loop.failed(failed, repeat).await {
                 return Err(match verdict {
-                    Verdict::Pass(status) if in_doubt && precedes_deduplication(&status) => {
+                    Verdict::Pass(status) if in_doubt && may_be_returned_before_duplicate_check(&status) => {
                         ApiError::outcome_unknown().into()
                     }
                     Verdict::Pass(status) => status,
@@ -183,7 +183,7 @@ impl<'a> Call<'a> {
         }
     }
 
-    async fn within_deadline<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    async fn run_until_deadline<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         match self.deadline {
             None => Some(work.await),
             Some(deadline) => {
@@ -201,7 +201,7 @@ pub async fn collect(mut body: Body) -> Result<Run, Status> {
     loop {
         match wire::read(&mut body).await {
             Read::Data(bytes) => {
-                let run = deframer.push(bytes).map_err(|error| frame_refused("request", error))?;
+                let run = deframer.push(bytes).map_err(|error| status_from_frame_error("request", error))?;
                 if run.messages().count() + request.messages().count() > 1 {
                     return Err(malformed("a unary call has one message"));
                 }
@@ -213,12 +213,12 @@ pub async fn collect(mut body: Body) -> Result<Run, Status> {
             Read::Broken => return Err(Status::cancelled("the call was cancelled")),
         }
     }
-    deframer.finish().map_err(|error| frame_refused("request", error))?;
+    deframer.finish().map_err(|error| status_from_frame_error("request", error))?;
     if request.is_empty() { Err(malformed("a unary call has one message")) } else { Ok(request) }
 }
 
 /// Extracts the room name from a resource name.
-pub fn room_of(resource: &str) -> Result<RoomName, Status> {
+pub fn room_name_from_resource(resource: &str) -> Result<RoomName, Status> {
     conclave_proto::resource::room_of(resource).map_err(|error| ApiError::from(error).into())
 }
 
@@ -232,7 +232,7 @@ pub async fn shard_of(core: &Core, caller: &Caller, room: &RoomName) -> Result<S
 }
 
 /// Converts a gRPC framing error into a status.
-pub fn frame_refused(what: &str, error: FrameError) -> Status {
+pub fn status_from_frame_error(what: &str, error: FrameError) -> Status {
     match error {
         FrameError::TooLarge { limit, actual } => ApiError::request_too_large(what, limit, actual).into(),
         FrameError::Compressed => {
@@ -262,7 +262,7 @@ fn late(repeat: Repeat) -> Status {
 fn disable_unsafe_retry(status: Status, repeat: Repeat) -> Status {
     let may_have_happened =
         matches!(reason_of(&status), None | Some(ErrorReason::OutcomeUnknown | ErrorReason::Internal));
-    if repeat == Repeat::NonIdempotent && may_have_happened { wire::without_retry(status) } else { status }
+    if repeat == Repeat::NonIdempotent && may_have_happened { wire::disable_grpc_retry(status) } else { status }
 }
 
 fn first_message_payload(request: &Run) -> Result<&[u8], Status> {

@@ -90,11 +90,11 @@ impl SocketContext {
             |what: &str, error: &dyn std::fmt::Display| Close::new(Close::MALFORMED, format!("{what}: {error}"));
         let name: RoomName = room.parse().map_err(|error| malformed("the room", &error))?;
         let path: DocumentPath = document.parse().map_err(|error| malformed("the document", &error))?;
-        let caller = self.authority.admit_token(token).map_err(|error| Close::of(error.code, &error.message))?;
-        if !caller.claims.covers_room(&name) || !caller.claims.may_open(&path) {
+        let caller = self.authority.authenticate_token(token).map_err(|error| Close::of(error.code, &error.message))?;
+        if !caller.claims.covers_room(&name) || !caller.claims.may_open_document(&path) {
             return Err(Close::new(Close::FORBIDDEN, "the token does not allow to open this document"));
         }
-        let read_only = !caller.claims.may_edit(&path);
+        let read_only = !caller.claims.may_edit_document(&path);
         Ok(Admitted { caller, room: format!("rooms/{room}"), document: document.to_owned(), read_only })
     }
 }

@@ -39,7 +39,7 @@ pub fn refused(status: &Status) -> http::Response<Body> {
 }
 
 /// Disables gRPC's own retry of a call that ends with this status.
-pub fn without_retry(mut status: Status) -> Status {
+pub fn disable_grpc_retry(mut status: Status) -> Status {
     status.metadata_mut().insert(RETRY_PUSHBACK, MetadataValue::from_static("-1"));
     status
 }

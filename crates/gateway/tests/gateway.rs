@@ -82,7 +82,7 @@ impl Edge {
     }
 
     async fn session(&self) -> Session {
-        in_time(Session::open(&self.client().await, "rooms/lab")).await.unwrap()
+        await_with_timeout(Session::open(&self.client().await, "rooms/lab")).await.unwrap()
     }
 }
 
@@ -96,17 +96,17 @@ fn frame(sequence: u64) -> ClientFrame {
     ClientFrame { sequence, body, ..Default::default() }
 }
 
-async fn in_time<T>(work: impl Future<Output = T>) -> T {
+async fn await_with_timeout<T>(work: impl Future<Output = T>) -> T {
     tokio::time::timeout(PATIENCE, work).await.expect("it ends in time")
 }
 
 async fn next(stream: &mut Streaming<ServerFrame>) -> ServerFrame {
-    in_time(stream.message()).await.unwrap().expect("a frame")
+    await_with_timeout(stream.message()).await.unwrap().expect("a frame")
 }
 
 async fn end(stream: &mut Streaming<ServerFrame>) -> Status {
     loop {
-        match in_time(stream.message()).await {
+        match await_with_timeout(stream.message()).await {
             Ok(Some(_)) => {}
             Ok(None) => panic!("the stream ended without a reason"),
             Err(status) => return status,
@@ -123,7 +123,7 @@ async fn a_client_does_not_notice_that_its_host_is_killed() {
     const FRAMES: usize = 2_000;
     let mut edge = Edge::start().await;
     let session = edge.session().await;
-    edge.cluster.mute_after(500);
+    edge.cluster.withhold_replies_after_items(500);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     let receive = session.receive_items(ReceiveItemsRequest::default());
     edge.cluster.until(|seen| seen.applied >= 800).await;
@@ -131,15 +131,15 @@ async fn a_client_does_not_notice_that_its_host_is_killed() {
     edge.cluster.lead(1);
     edge.cluster.unmute();
     for (number, reply) in replies.into_iter().enumerate() {
-        assert_eq!(in_time(reply).await.unwrap().first_item, number as u64 + 1);
+        assert_eq!(await_with_timeout(reply).await.unwrap().first_item, number as u64 + 1);
     }
-    in_time(receive).await.unwrap();
+    await_with_timeout(receive).await.unwrap();
     assert_eq!(edge.cluster.items(), (0..FRAMES).map(body).collect::<Vec<_>>());
     assert_eq!(session.resumes(), 0, "the gateway alone took the session up again");
     assert_eq!(edge.cluster.violations(), Vec::<String>::new());
     let hello = edge.cluster.hellos().pop().unwrap();
     assert!(hello.unanswered && hello.sent_sequence >= 800 && !hello.resume_token.is_empty(), "{hello:?}");
-    in_time(session.close()).await;
+    await_with_timeout(session.close()).await;
     assert_eq!(edge.cluster.stored_outcomes(), 0, "the client's last acknowledgement arrived");
 }
 
@@ -151,7 +151,7 @@ async fn frames_that_a_deposed_leader_dropped_are_sent_to_the_next_in_order() {
     edge.cluster.step_down_after(300);
     let replies: Vec<_> = (0..FRAMES).map(|number| session.send_items(send(body(number)))).collect();
     for reply in replies {
-        in_time(reply).await.unwrap();
+        await_with_timeout(reply).await.unwrap();
     }
     assert_eq!(edge.cluster.items(), (0..FRAMES).map(body).collect::<Vec<_>>());
     assert_eq!((session.resumes(), edge.cluster.hellos().len()), (0, 2), "the hint was followed");
@@ -162,12 +162,12 @@ async fn session_moves_from_a_hung_host_to_the_newly_announced_leader() {
     let edge = Edge::start().await;
     edge.announce(0, 1);
     let session = edge.session().await;
-    in_time(session.send_items(send(body(0)))).await.unwrap();
+    await_with_timeout(session.send_items(send(body(0)))).await.unwrap();
     edge.cluster.hang(0);
     let reply = session.send_items(send(body(1)));
     edge.cluster.lead(1);
     edge.announce(1, 2);
-    assert_eq!(in_time(reply).await.unwrap().first_item, 2);
+    assert_eq!(await_with_timeout(reply).await.unwrap().first_item, 2);
     assert_eq!((session.resumes(), edge.cluster.hellos().len()), (0, 2));
     assert_eq!(edge.cluster.violations(), Vec::<String>::new());
 }
@@ -189,7 +189,10 @@ async fn go_away_from_a_host_is_not_forwarded_to_the_client() {
     frames.send(frame(2)).await.unwrap();
     assert_eq!(next(&mut stream).await.reply_to, 2);
     drop(frames);
-    assert!(in_time(stream.message()).await.unwrap().is_none(), "a session that the client closes ends well");
+    assert!(
+        await_with_timeout(stream.message()).await.unwrap().is_none(),
+        "a session that the client closes ends well"
+    );
 }
 
 #[tokio::test]
@@ -235,7 +238,7 @@ async fn stopping_gateway_sends_go_away_and_the_resume_token() {
     let token = status.metadata().get_bin(RESUME_TOKEN_TRAILER).unwrap().to_bytes().unwrap();
     assert_eq!(token, welcome.resume_token);
     drop(stream);
-    in_time(edge.front.served).await.unwrap();
+    await_with_timeout(edge.front.served).await.unwrap();
 }
 
 #[tokio::test]
@@ -272,15 +275,15 @@ async fn unary_calls_reach_the_new_leader_after_a_leader_change() {
     let mut edge = Edge::start().await;
     let client = edge.client().await;
     let get = || client.get_room(GetRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() });
-    assert_eq!(in_time(get()).await.unwrap().revision, 7);
+    assert_eq!(await_with_timeout(get()).await.unwrap().revision, 7);
     edge.cluster.lead(2);
-    assert_eq!(in_time(get()).await.unwrap().revision, 7);
+    assert_eq!(await_with_timeout(get()).await.unwrap().revision, 7);
     let calls = edge.cluster.calls();
-    assert_eq!(in_time(get()).await.unwrap().revision, 7);
+    assert_eq!(await_with_timeout(get()).await.unwrap().revision, 7);
     assert_eq!(edge.cluster.calls(), calls + 1, "the leader is remembered");
     edge.hosts[2].kill().await;
     edge.cluster.lead(1);
-    assert_eq!(in_time(get()).await.unwrap().revision, 7);
+    assert_eq!(await_with_timeout(get()).await.unwrap().revision, 7);
 }
 
 #[tokio::test]
@@ -288,15 +291,15 @@ async fn interrupted_write_is_retried_only_if_it_has_a_request_id() {
     let edge = Edge::start().await;
     let client = edge.client().await;
     edge.cluster.apply_next_write_but_lose_its_reply();
-    let blind = in_time(client.send_items(send("blind"))).await;
+    let blind = await_with_timeout(client.send_items(send("blind"))).await;
     assert_eq!(reason(blind), Some(ErrorReason::OutcomeUnknown));
     edge.cluster.apply_next_write_but_lose_its_reply();
     let named = SendItemsRequest { request_id: "once".to_owned(), ..send("named") };
     edge.cluster.lead(0);
-    assert_eq!(in_time(client.send_items(named)).await.unwrap().first_item, 2);
+    assert_eq!(await_with_timeout(client.send_items(named)).await.unwrap().first_item, 2);
     edge.cluster.apply_next_write_but_lose_its_reply();
     let client = client.with_request_ids();
-    assert_eq!(in_time(client.send_items(send("given an id"))).await.unwrap().first_item, 3);
+    assert_eq!(await_with_timeout(client.send_items(send("given an id"))).await.unwrap().first_item, 3);
     assert_eq!(edge.cluster.items(), ["blind", "named", "given an id"]);
 }
 
@@ -305,7 +308,7 @@ async fn unknown_outcome_of_a_write_disables_grpc_retry() {
     let edge = Edge::start().await;
     let mut queues = QueueServiceClient::new(edge.channel().await);
     edge.cluster.apply_next_write_but_lose_its_reply();
-    let status = in_time(queues.send_items(signed_request(send("blind")))).await.unwrap_err();
+    let status = await_with_timeout(queues.send_items(signed_request(send("blind")))).await.unwrap_err();
     assert_eq!(reason_of(&status), Some(ErrorReason::OutcomeUnknown));
     assert_eq!(status.metadata().get("grpc-retry-pushback-ms").unwrap(), "-1");
 }
@@ -316,7 +319,7 @@ async fn stream_refused_by_its_host_gets_no_response_headers() {
     let mut rooms = RoomServiceClient::new(edge.channel().await);
     let request = WatchRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() };
     // If the gateway had sent response headers, the call would succeed and the error would arrive on the stream.
-    let refused = in_time(rooms.watch_room(signed_request(request))).await.unwrap_err();
+    let refused = await_with_timeout(rooms.watch_room(signed_request(request))).await.unwrap_err();
     assert_eq!(reason_of(&refused), Some(ErrorReason::RoomNotFound));
 }
 
@@ -329,7 +332,7 @@ async fn rooms_of_all_shards_are_listed_page_by_page() {
         let (mut listed, mut page_token) = (Vec::new(), String::new());
         loop {
             let request = ListRoomsRequest { page_size, page_token, ..Default::default() };
-            let page = in_time(client.list_rooms(request)).await.unwrap();
+            let page = await_with_timeout(client.list_rooms(request)).await.unwrap();
             assert!(page.rooms.len() <= page_size as usize);
             listed.extend(page.rooms.into_iter().map(|room| room.name));
             page_token = page.next_page_token;

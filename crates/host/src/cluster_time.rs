@@ -25,7 +25,7 @@ impl ClusterTime {
     /// True if this host knows the clocks of a majority of `hosts`, counting its own clock. Without a majority, the
     /// host cannot tell whether its own clock is wrong. A host without a majority therefore does not check the validity
     /// period of signed claims.
-    pub fn has_clock_majority(&self, hosts: usize) -> bool {
+    pub fn knows_clocks_of_majority_of_hosts(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }
 
@@ -91,10 +91,10 @@ mod tests {
     #[test]
     fn time_checks_require_clocks_from_a_majority_of_hosts() {
         let time = |others: &[u64]| ClusterTime::new(Arc::new(Wall(NOW)), Box::new(Heard(others.to_vec())));
-        assert!(time(&[]).has_clock_majority(1));
-        assert!(!time(&[]).has_clock_majority(3));
-        assert!(time(&[NOW]).has_clock_majority(3));
-        assert!(!time(&[NOW]).has_clock_majority(4));
+        assert!(time(&[]).knows_clocks_of_majority_of_hosts(1));
+        assert!(!time(&[]).knows_clocks_of_majority_of_hosts(3));
+        assert!(time(&[NOW]).knows_clocks_of_majority_of_hosts(3));
+        assert!(!time(&[NOW]).knows_clocks_of_majority_of_hosts(4));
     }
 
     #[test]

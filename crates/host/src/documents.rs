@@ -33,7 +33,7 @@ use crate::shard::{Shard, broken};
 
 pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
-pub use join::{ClientState, MissingUpdate, MissingUpdates, join};
+pub use join::{ContentKnownToClient, MissingUpdate, MissingUpdates, join};
 pub use lookup::open;
 pub use restore::restore;
 
@@ -49,7 +49,8 @@ pub fn is_retried_push(
         return Ok(false);
     }
     let request = (&claims.project, &claims.participant, request_id.as_bytes());
-    let outcome = read::push_outcome(&shard.tables(), shard.group_id(), request, room, path).map_err(broken)?;
+    let outcome =
+        read::stored_outcome_of_push(&shard.tables(), shard.group_id(), request, room, path).map_err(broken)?;
     Ok(outcome.is_some())
 }
 

@@ -41,7 +41,7 @@ pub fn inbound(status: &Status) -> Fault {
 
 /// True if the error is the leader's problem, such as lost leadership or overload, and not the request's. The host ends
 /// the session's stream on these errors, and the gateway retries the failed frame on a new stream.
-pub fn ends_stream(fault: &Fault) -> bool {
+pub fn ends_session_stream(fault: &Fault) -> bool {
     matches!(
         fault.reason,
         ErrorReason::NotLeader

@@ -45,7 +45,7 @@ pub fn page_size(asked: u32) -> Result<usize, Fault> {
     }
 }
 
-pub fn batch_size(field: &'static str, size: usize) -> Result<(), Fault> {
+pub fn check_batch_size(field: &'static str, size: usize) -> Result<(), Fault> {
     match size {
         0 => Err(Fault::field_invalid(field, "must hold at least 1")),
         1..=MAX_BATCH_ITEMS => Ok(()),

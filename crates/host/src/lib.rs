@@ -34,5 +34,5 @@ mod serving;
 mod workers;
 
 pub use documents::autosave::DEFAULT_INTERVAL as DEFAULT_VERSION_INTERVAL;
-pub use node::{Host, HostError, HostOptions, HostParts};
+pub use node::{Host, HostError, HostOptions, HostResources};
 pub use workers::Blocking;

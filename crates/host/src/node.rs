@@ -82,7 +82,7 @@ pub struct HostOptions {
 }
 
 /// The external resources that a host runs on.
-pub struct HostParts {
+pub struct HostResources {
     pub folder: DataFolder,
     pub engine: Arc<dyn Engine>,
     pub clock: Arc<dyn Clock>,
@@ -119,10 +119,10 @@ impl Host {
     /// `drive` must run each of the two on a thread that may block, and keep it running until it is closed.
     pub async fn start(
         options: HostOptions,
-        parts: HostParts,
+        parts: HostResources,
         drive: impl FnOnce(LogWriter, LogSyncer),
     ) -> Result<Host, HostError> {
-        let HostParts { folder, engine, clock, incoming, blocking } = parts;
+        let HostResources { folder, engine, clock, incoming, blocking } = parts;
         let (node, store) = (folder.node(), folder.store());
         let identity = LocalIdentity::new(node, options.token.peer_proof(), folder.cluster());
         let lanes = PeerTransportOptions { network: options.cluster.network.clone(), ..Default::default() };
@@ -171,7 +171,7 @@ impl Host {
         host.spawn_server(incoming, &raft, missing);
         let observer = Observer { admin: host.admin.clone(), clocks: host.transport.clocks(), clock };
         host.tasks.spawn(observer.run(publisher, host.keep.clone()));
-        host.tasks.spawn(shards::publish_leaders(host.serving.clone(), advertise, led, host.keep.clone()));
+        host.tasks.spawn(shards::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
         host.tasks.spawn(reclaim::run(reading.clone(), blocking, host.keep.clone()));
         host.tasks.spawn(scrub::run(reading, blocking, host.keep.clone()));
         host.tasks.spawn(membership::reconcile_shard_members(host.serving.clone(), host.keep.clone()));
@@ -215,14 +215,17 @@ impl Host {
                 let _ = group.transfer_leader().await;
             }
         };
-        if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(self.drain_shards(), meta) }).await.is_err() {
+        if tokio::time::timeout(DRAIN_TIMEOUT, async { tokio::join!(self.transfer_shard_leaderships(), meta) })
+            .await
+            .is_err()
+        {
             warn!("not every leadership could be handed over in time");
         }
     }
 
     /// Transfers the leadership of this host's shards to other hosts. Repeats the transfers, because an election may
     /// make this host leader again. Returns when no leadership remains that can be transferred.
-    async fn drain_shards(&self) {
+    async fn transfer_shard_leaderships(&self) {
         let kept = Mutex::new(BTreeSet::new());
         loop {
             let shards = self.serving.shards.read().values().cloned().collect::<Vec<_>>();

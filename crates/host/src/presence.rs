@@ -39,7 +39,7 @@ use crate::page::Page;
 use crate::shard::time::ShardTime;
 
 use lease::Lease;
-use room::{Attached, Change, ChangeKind, RoomPresence};
+use room::{Attached, Change, PresenceChangeKind, RoomPresence};
 
 pub use requests::uid;
 
@@ -114,7 +114,7 @@ impl Presence {
         let now = self.time.stamp();
         let detach = |presence: &mut RoomPresence| presence.detach(now, &name, &claims.participant, uid, session);
         self.update_room_if_present(room, detach)
-            .unwrap_or(Err(room::NotAttached))
+            .unwrap_or(Err(room::ParticipantNotAttached))
             .map_err(|_| Fault::participant_not_found(name.as_str()))?;
         Ok(v1::DetachParticipantResponse {})
     }
@@ -172,7 +172,7 @@ impl Presence {
         let asked: BTreeSet<&String> = names.iter().collect();
         let holders: HashMap<&String, Holder> = self.look(room, now, |room| {
             let found = asked.iter().filter_map(|name| {
-                let attached = room.presence.by_name(now, &name.parse().ok()?)?;
+                let attached = room.presence.participant_by_name(now, &name.parse().ok()?)?;
                 Some((*name, attached.holder()))
             });
             found.collect()
@@ -183,14 +183,15 @@ impl Presence {
 
     /// Keeps a participant's lease from expiring until the returned guard is dropped. Returns `None` if no participant
     /// has this uid and identity.
-    pub fn hold(&self, room: RoomUid, uid: ParticipantUid, identity: &ParticipantName) -> Option<LeaseGuard> {
+    pub fn hold(&self, room: RoomUid, uid: ParticipantUid, identity: &ParticipantName) -> Option<LeaseKeepAliveGuard> {
         let now = self.time.stamp();
         let held = self.look(room, now, |room| {
-            let attached = room.presence.by_uid(now, uid).filter(|attached| attached.identity == *identity)?;
+            let attached =
+                room.presence.participant_by_uid(now, uid).filter(|attached| attached.identity == *identity)?;
             attached.lease.hold();
             Some(attached.lease.clone())
         });
-        held.map(|lease| LeaseGuard { lease, time: self.time.clone() })
+        held.map(|lease| LeaseKeepAliveGuard { lease, time: self.time.clone() })
     }
 
     /// Renews the lease of a session's participant. This function runs for every frame and must be cheap: it normally
@@ -246,7 +247,7 @@ impl Presence {
         let mut rooms = self.rooms.lock();
         let named = || RoomPresenceEntry { name: name.clone(), presence: RoomPresence::default(), next: None };
         let done = work(&mut rooms.rooms.entry(room).or_insert_with(named).presence);
-        self.reschedule_and_wake(&mut rooms, room);
+        self.reschedule_room_and_wake_task(&mut rooms, room);
         done
     }
 
@@ -254,7 +255,7 @@ impl Presence {
     fn update_room_if_present<T>(&self, room: RoomUid, work: impl FnOnce(&mut RoomPresence) -> T) -> Option<T> {
         let mut rooms = self.rooms.lock();
         let done = work(&mut rooms.rooms.get_mut(&room)?.presence);
-        self.reschedule_and_wake(&mut rooms, room);
+        self.reschedule_room_and_wake_task(&mut rooms, room);
         Some(done)
     }
 
@@ -270,7 +271,7 @@ impl Presence {
 
     /// Calls [`Presence::reschedule`], then wakes the background task if this room has the earliest deadline of all
     /// rooms.
-    fn reschedule_and_wake(&self, rooms: &mut Rooms, room: RoomUid) {
+    fn reschedule_room_and_wake_task(&self, rooms: &mut Rooms, room: RoomUid) {
         self.reschedule(rooms, room, self.time.stamp());
         if rooms.deadlines.first().is_some_and(|(_, first)| *first == room) {
             self.due.notify_one();
@@ -322,12 +323,12 @@ impl Presence {
 }
 
 /// Guard that keeps a participant's lease from expiring.
-pub struct LeaseGuard {
+pub struct LeaseKeepAliveGuard {
     lease: Arc<Lease>,
     time: Arc<ShardTime>,
 }
 
-impl Drop for LeaseGuard {
+impl Drop for LeaseKeepAliveGuard {
     fn drop(&mut self) {
         self.lease.release(self.time.stamp());
     }
@@ -344,10 +345,10 @@ fn publish(hub: &Hub, room: RoomUid, name: &RoomName, now: Timestamp, changes: &
 
 fn published(room: &RoomName, now: Timestamp, change: &Change) -> PublishedEvent {
     let (kind, doer) = match change.kind {
-        ChangeKind::Attached => (v1::participant_change::Kind::Attached, Some(&change.participant.identity)),
-        ChangeKind::Updated => (v1::participant_change::Kind::Updated, Some(&change.participant.identity)),
-        ChangeKind::Detached => (v1::participant_change::Kind::Detached, Some(&change.participant.identity)),
-        ChangeKind::LeaseEnded => (v1::participant_change::Kind::LeaseEnded, None),
+        PresenceChangeKind::Attached => (v1::participant_change::Kind::Attached, Some(&change.participant.identity)),
+        PresenceChangeKind::Updated => (v1::participant_change::Kind::Updated, Some(&change.participant.identity)),
+        PresenceChangeKind::Detached => (v1::participant_change::Kind::Detached, Some(&change.participant.identity)),
+        PresenceChangeKind::LeaseEnded => (v1::participant_change::Kind::LeaseEnded, None),
     };
     let last_published =
         v1::ParticipantChange { kind: kind.into(), participant: Some(participant(room, &change.participant)) };
@@ -371,7 +372,7 @@ fn participant(room: &RoomName, attached: &Attached) -> v1::Participant {
     let path = ParticipantPath { room: room.clone(), participant: attached.name.clone() };
     v1::Participant {
         name: path.to_string(),
-        uid: requests::uid_text(attached.uid),
+        uid: requests::format_uid_as_hex(attached.uid),
         create_time: Some(timestamp(attached.created)),
         update_time: Some(timestamp(attached.updated)),
         identity: attached.identity.to_string(),

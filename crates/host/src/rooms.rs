@@ -83,7 +83,7 @@ pub fn room(record: &RoomRecord) -> v1::Room {
         state: state.into(),
         create_time: Some(timestamp(record.create_time)),
         update_time: Some(timestamp(record.update_time)),
-        etag: etag_of(record.uid, record.etag),
+        etag: format_room_etag(record.uid, record.etag),
         metadata: record.metadata.clone(),
         annotations: record.annotations.clone(),
         revision: record.revision.0,
@@ -104,7 +104,7 @@ const NEVER_AN_ETAG: u64 = 0;
 
 /// Returns a room's etag, which consists of the room's number and the revision of the room's last update. A room that
 /// is recreated under the same name gets a new number, so old etags never match the new room.
-pub fn etag_of(room: RoomUid, revision: u64) -> String {
+pub fn format_room_etag(room: RoomUid, revision: u64) -> String {
     format!("{}-{revision}", room.number.0)
 }
 

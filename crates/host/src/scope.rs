@@ -31,7 +31,9 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
         (Scope::MessagingList, _) => check_may_list_participants(claims),
         (Scope::SyncRead, Resource::Document(path)) => check_may_open_document(claims, path),
         (Scope::SyncWrite, Resource::Document(path)) => check_may_edit_document(claims, path),
-        (Scope::StateRead, Resource::Entry(key)) => need_for_field(claims.may_read_entry(key), "state", "name"),
+        (Scope::StateRead, Resource::Entry(key)) => {
+            require_scope_for_keys_in_field(claims.may_read_state_entry(key), "state", "name")
+        }
         (Scope::StateWrite, Resource::Entry(key)) => check_may_write_entry(claims, key),
         (
             Scope::QueuesSend
@@ -48,7 +50,7 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
 
 /// Checks `scope` if it is the permission to read, write or list rooms. Any other scope passes here. This check runs
 /// before the room is looked up, so that a caller without the permission does not learn whether the room exists.
-pub fn check_before_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
+pub fn check_room_scopes_before_room_lookup(claims: &Claims, scope: Scope) -> Result<(), Fault> {
     match scope {
         Scope::RoomsRead | Scope::RoomsWrite | Scope::RoomsList => check(claims, scope, Resource::Room),
         _ => Ok(()),
@@ -60,11 +62,11 @@ pub fn check_room_access(claims: &Claims, room: &RoomName) -> Result<(), Fault> 
 }
 
 pub fn check_may_send_to_queue(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
-    need(claims.may_send(queue), "queues.send")
+    need(claims.may_send_to_queue(queue), "queues.send")
 }
 
 pub fn check_may_receive_from_queue(claims: &Claims, queue: &QueueName) -> Result<(), Fault> {
-    need(claims.may_receive(queue), "queues.receive")
+    need(claims.may_receive_from_queue(queue), "queues.receive")
 }
 
 pub fn check_may_list_queues(claims: &Claims) -> Result<(), Fault> {
@@ -92,34 +94,34 @@ pub fn check_may_open_any_document(claims: &Claims) -> Result<(), Fault> {
 }
 
 pub fn check_may_open_document(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
-    need(claims.may_open(path), "sync")
+    need(claims.may_open_document(path), "sync")
 }
 
 pub fn check_may_edit_document(claims: &Claims, path: &DocumentPath) -> Result<(), Fault> {
-    need(claims.may_edit(path), "sync, not read-only")
+    need(claims.may_edit_document(path), "sync, not read-only")
 }
 
 pub fn check_may_write_entry(claims: &Claims, key: &EntryKey) -> Result<(), Fault> {
-    need_for_field(claims.may_write_entry(key), "state, not read-only", "name")
+    require_scope_for_keys_in_field(claims.may_write_state_entry(key), "state, not read-only", "name")
 }
 
 pub fn check_may_read_prefix(claims: &Claims, prefix: &KeyPrefix, field: &str) -> Result<(), Fault> {
-    need_for_field(claims.may_read_prefix(prefix), "state", field)
+    require_scope_for_keys_in_field(claims.may_read_state_entries_with_prefix(prefix), "state", field)
 }
 
-pub fn check_may_read_selected(claims: &Claims, selector: &KeySelector) -> Result<(), Fault> {
+pub fn check_may_read_key_or_prefix(claims: &Claims, selector: &KeySelector) -> Result<(), Fault> {
     match selector {
-        KeySelector::Key(key) => need_for_field(claims.may_read_entry(key), "state", "key"),
+        KeySelector::Key(key) => require_scope_for_keys_in_field(claims.may_read_state_entry(key), "state", "key"),
         KeySelector::Prefix(prefix) => check_may_read_prefix(claims, prefix, "prefix"),
     }
 }
 
 pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
-    need(claims.may_read_any_entry(), "state")
+    need(claims.may_read_any_state_entry(), "state")
 }
 
 /// Like [`need`], for a permission that applies per state key. The error names the request field that selects the keys.
-fn need_for_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
+fn require_scope_for_keys_in_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
     need(allowed, scope).map_err(|mut fault| {
         fault.message += &format!(" for every key that `{field}` selects");
         fault.with("field", field)

@@ -14,20 +14,20 @@ impl Secrets {
         Secrets(secret)
     }
 
-    pub fn open_claims(&self, signed: &[u8], now: Timestamp) -> Result<Claims, Fault> {
+    pub fn verify_signed_claims(&self, signed: &[u8], now: Timestamp) -> Result<Claims, Fault> {
         Ok(verify_claims(&self.0, signed, now)?)
     }
 
-    pub fn seal_resume_token(&self, token: &ResumeToken) -> Vec<u8> {
+    pub fn sign_resume_token(&self, token: &ResumeToken) -> Vec<u8> {
         token.sign(&self.0)
     }
 
-    pub fn open_resume_token(&self, signed: &[u8]) -> Result<ResumeToken, Fault> {
+    pub fn verify_resume_token(&self, signed: &[u8]) -> Result<ResumeToken, Fault> {
         Ok(ResumeToken::verify(&self.0, signed)?)
     }
 
     /// Generates a 128-bit random session id, which is unique and cannot be guessed.
-    pub fn new_session(&self) -> Result<SessionId, Fault> {
+    pub fn new_session_id(&self) -> Result<SessionId, Fault> {
         let mut bytes = [0; 16];
         getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
         Ok(SessionId(bytes))
@@ -36,7 +36,7 @@ impl Secrets {
     /// Generates a new session id for a client whose previous session is unknown to the host. The new id starts with
     /// the same bytes as the old id; see [`line()`].
     pub fn new_replacement_session_id(&self, before: SessionId) -> Result<SessionId, Fault> {
-        let mut next = self.new_session()?;
+        let mut next = self.new_session_id()?;
         next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);
         Ok(next)
     }
@@ -57,10 +57,10 @@ mod tests {
     #[test]
     fn replacement_session_has_a_new_id_with_the_same_prefix() {
         let secrets = Secrets::new([7; 32]);
-        let first = secrets.new_session().expect("randomness");
+        let first = secrets.new_session_id().expect("randomness");
         let next = secrets.new_replacement_session_id(first).expect("randomness");
         assert_ne!(next, first);
         assert_eq!(line(next), line(first));
-        assert_ne!(line(secrets.new_session().expect("randomness")), line(first));
+        assert_ne!(line(secrets.new_session_id().expect("randomness")), line(first));
     }
 }

@@ -78,10 +78,11 @@ impl Serving {
         let bytes = header.to_bytes().map_err(|_| Fault::token_invalid())?;
         let secrets = self.secrets()?;
         let [earlier, later] = self.time.middle();
-        let opened = secrets.open_claims(&bytes, earlier).or_else(|_| secrets.open_claims(&bytes, later));
+        let opened =
+            secrets.verify_signed_claims(&bytes, earlier).or_else(|_| secrets.verify_signed_claims(&bytes, later));
         let hosts = self.table.borrow().as_ref().map_or(0, |table| table.nodes.len());
         opened.map_err(|fault| match fault.reason {
-            ErrorReason::TokenExpired if !self.time.has_clock_majority(hosts) => Fault::no_leader(),
+            ErrorReason::TokenExpired if !self.time.knows_clocks_of_majority_of_hosts(hosts) => Fault::no_leader(),
             _ => fault,
         })
     }
@@ -91,7 +92,7 @@ impl Serving {
     pub fn stream_name(&self, metadata: &MetadataMap) -> Result<String, Fault> {
         match metadata.get(STREAM_HEADER).and_then(|name| name.to_str().ok()) {
             Some(name) => Ok(name.to_owned()),
-            None => Ok(secrets::line(self.secrets()?.new_session()?)),
+            None => Ok(secrets::line(self.secrets()?.new_session_id()?)),
         }
     }
 }

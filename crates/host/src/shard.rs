@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use conclave_faults::{Bug, planted};
 use conclave_proto::v1::Consistency;
-use conclave_raft::{BarrierError, Group, Leadership, PeerAddress, StateMachine, TransferError};
+use conclave_raft::{Group, Leadership, LeadershipTransferError, PeerAddress, ReadBarrierError, StateMachine};
 use conclave_room::{RoomRecord, RoomState, TableError};
 use conclave_storage::{Engine, EngineView};
 use conclave_telemetry::instruments::HostInstruments;
@@ -33,7 +33,7 @@ use crate::faults::{self, Fault};
 use crate::queues::counts::ShardQueueMetrics;
 use crate::shard::leadership::{LeaderDependencies, LeaderState};
 use crate::shard::level::ClusterFeatureLevel;
-use crate::shard::machine::{MachineSignals, ShardMachine};
+use crate::shard::machine::{ShardMachine, SharedShardState};
 use crate::shard::proposer::ProposalFailure;
 use crate::shard::tables::{EngineTables, SnapshotTables};
 use crate::shard::time::{ShardTime, VoterClocks, clock_skew_beyond_tolerance_ms};
@@ -56,7 +56,7 @@ pub struct Shard {
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
     level: ClusterFeatureLevel,
-    signals: Arc<MachineSignals>,
+    signals: Arc<SharedShardState>,
     leadership_changed: watch::Sender<()>,
     tasks: TaskTracker,
     cancel: CancellationToken,
@@ -64,7 +64,7 @@ pub struct Shard {
 
 /// Builder for a shard. It supplies the state machine that is needed to open the Raft group.
 pub struct ShardBuilder {
-    signals: Arc<MachineSignals>,
+    signals: Arc<SharedShardState>,
     engine: Arc<dyn Engine>,
     workers: Arc<Workers>,
     leader_tasks: Vec<LeaderTask>,
@@ -80,7 +80,7 @@ impl ShardBuilder {
     }
 
     /// Sets the cluster's feature level. The shard proposes only commands that hosts at this level understand.
-    pub fn with_level(self, level: ClusterFeatureLevel) -> Self {
+    pub fn with_feature_level(self, level: ClusterFeatureLevel) -> Self {
         ShardBuilder { level, ..self }
     }
 
@@ -91,7 +91,7 @@ impl ShardBuilder {
 
     /// Sets the metrics, which all shards of a host share.
     pub fn with_instruments(self, instruments: Arc<HostInstruments>) -> Self {
-        ShardBuilder { signals: Arc::new(MachineSignals { instruments, ..MachineSignals::default() }), ..self }
+        ShardBuilder { signals: Arc::new(SharedShardState { instruments, ..SharedShardState::default() }), ..self }
     }
 
     /// Creates the state machine with which to open the Raft group.
@@ -113,7 +113,7 @@ impl ShardBuilder {
             tasks: TaskTracker::new(),
             cancel: CancellationToken::new(),
         });
-        shard.tasks.spawn(follow_leadership(shard.clone(), clock, voters));
+        shard.tasks.spawn(track_leadership_changes(shard.clone(), clock, voters));
         shard
     }
 }
@@ -185,7 +185,7 @@ impl Shard {
 
     /// Returns the leader state, or an error that redirects the caller to the leader.
     pub fn leading(&self) -> Result<Arc<LeaderState>, Fault> {
-        self.signals.leading.read().clone().ok_or_else(|| self.not_leader())
+        self.signals.leading.read().clone().ok_or_else(|| self.not_leader_error())
     }
 
     pub fn is_led_here(&self) -> bool {
@@ -193,7 +193,7 @@ impl Shard {
     }
 
     /// Returns a not-leader error with the leader's address, if this replica knows it.
-    pub fn not_leader(&self) -> Fault {
+    pub fn not_leader_error(&self) -> Fault {
         match &*self.group.leadership().borrow() {
             Leadership::Follower { term, leader: Some((_, PeerAddress { address, .. })) } => {
                 Fault::not_leader(Some(address), *term)
@@ -206,7 +206,7 @@ impl Shard {
 
     pub fn unproposed(&self, unproposed: ProposalFailure) -> Fault {
         match unproposed {
-            ProposalFailure::NotLeader => self.not_leader(),
+            ProposalFailure::NotLeader => self.not_leader_error(),
             other => other.into(),
         }
     }
@@ -218,8 +218,8 @@ impl Shard {
             return Ok(());
         }
         self.group.read_barrier().await.map_err(|error| match error {
-            BarrierError::NotLeader { .. } | BarrierError::Stopped => self.not_leader(),
-            BarrierError::NoQuorum => Fault::no_leader(),
+            ReadBarrierError::NotLeader { .. } | ReadBarrierError::Stopped => self.not_leader_error(),
+            ReadBarrierError::NoQuorum => Fault::no_leader(),
         })
     }
 
@@ -264,9 +264,9 @@ impl Shard {
     }
 
     /// Transfers leadership to another voter, if this replica leads and another is ready.
-    pub async fn transfer(&self) -> Result<(), TransferError> {
+    pub async fn transfer(&self) -> Result<(), LeadershipTransferError> {
         match self.group.transfer_leader().await {
-            Ok(_) | Err(TransferError::NotLeader) => Ok(()),
+            Ok(_) | Err(LeadershipTransferError::NotLeader) => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -298,7 +298,7 @@ impl Shard {
     /// this node leads anyway, and its timestamps start close to the median of the voters' clocks.
     async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
         // Ignore a read error here. `Shard::begin` reads the same value again and logs the error.
-        let applied = self.applied_clock().unwrap_or_default();
+        let applied = self.last_applied_timestamp().unwrap_or_default();
         let Some(skewed_ms) = clock_skew_beyond_tolerance_ms(applied, clock, &*voters(&self.group)) else {
             return false;
         };
@@ -306,12 +306,12 @@ impl Shard {
         self.group.transfer_leader().await.is_ok()
     }
 
-    fn applied_clock(&self) -> Result<Timestamp, TableError> {
+    fn last_applied_timestamp(&self) -> Result<Timestamp, TableError> {
         conclave_room::read::clock(&self.tables(), self.group_id())
     }
 
     fn begin(&self, term: conclave_raft::LeaderTerm, clock: &Arc<dyn Clock>, voters: &VoterClocksOf) {
-        let applied = match self.applied_clock() {
+        let applied = match self.last_applied_timestamp() {
             Ok(applied) => applied,
             Err(reason) => {
                 error!(shard = self.id.0, %reason, "the applied clock cannot be read; the shard is not served");
@@ -329,7 +329,7 @@ impl Shard {
         };
         let leading = LeaderState::begin(self.group.clone(), term, dependencies, &self.tasks);
         *self.signals.leading.write() = Some(leading);
-        self.signals.publish_next_due(self.group_id(), &*self.engine);
+        self.signals.publish_earliest_deadline(self.group_id(), &*self.engine);
         self.leadership_changed.send_replace(());
         info!(shard = self.id.0, term = term.term, "leading");
     }
@@ -353,7 +353,7 @@ const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 /// The proposer also ends the leader state whenever Raft refuses an entry, although this replica may still be leader in
 /// the same term. In that case this task recreates the leader state. Without a new leader state, the shard would refuse
 /// all requests until the next election.
-async fn follow_leadership(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
+async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
     let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
     loop {
         let present = leadership.borrow_and_update().clone();

@@ -69,7 +69,7 @@ impl Asset {
     /// Builds the same response for GET and HEAD; the HTTP server omits the body for HEAD.
     fn answer<B>(&self, request: &Request<B>) -> Response<Bytes> {
         let etag = self.etag();
-        let mut response = response_with_headers();
+        let mut response = empty_response_with_standard_headers();
         response.headers_mut().insert(ETAG, etag.clone());
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(self.content_type));
         if request.headers().get_all(IF_NONE_MATCH).iter().any(|known| holds(known, &etag)) {
@@ -89,13 +89,13 @@ impl Asset {
 }
 
 fn refused() -> Response<Bytes> {
-    let mut response = response_with_headers();
+    let mut response = empty_response_with_standard_headers();
     *response.status_mut() = StatusCode::METHOD_NOT_ALLOWED;
     response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     response
 }
 
-fn response_with_headers() -> Response<Bytes> {
+fn empty_response_with_standard_headers() -> Response<Bytes> {
     let mut response = Response::new(Bytes::new());
     response.headers_mut().extend(HEADERS.map(|(name, value)| (name, HeaderValue::from_static(value))));
     response

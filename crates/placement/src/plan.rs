@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::{NodeUuid, ShardId};
 
 use crate::ring::Ring;
-use crate::slots::is_shard_count;
+use crate::slots::is_valid_shard_count;
 
 mod assignment;
 mod share;
@@ -105,9 +105,9 @@ pub enum PlanError {
 /// Plans the placement of all shards. The plan is stable: once the cluster has executed the plan, a second call moves
 /// nothing.
 pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
-    let mut plan = plan_once(input)?;
+    let mut plan = compute_plan_in_one_pass(input)?;
     for _ in 0..MAX_IMPROVEMENTS {
-        let next = plan_once(&PlanInput { current: plan.resulting_placement(), ..input.clone() })?;
+        let next = compute_plan_in_one_pass(&PlanInput { current: plan.resulting_placement(), ..input.clone() })?;
         if next == plan {
             break;
         }
@@ -116,8 +116,8 @@ pub fn plan(input: &PlanInput) -> Result<Plan, PlanError> {
     Ok(plan)
 }
 
-fn plan_once(input: &PlanInput) -> Result<Plan, PlanError> {
-    if !is_shard_count(input.shard_count) {
+fn compute_plan_in_one_pass(input: &PlanInput) -> Result<Plan, PlanError> {
+    if !is_valid_shard_count(input.shard_count) {
         return Err(PlanError::ShardCount(input.shard_count));
     }
     if input.replication == 0 {
@@ -197,12 +197,12 @@ impl<'a> Planner<'a> {
     /// Chooses the nodes that hold each shard's replicas. Returns one list per shard, with the most preferred node
     /// first.
     fn replicas(&self) -> Vec<Vec<usize>> {
-        let mut assignment = Assignment::new(self.order.len(), self.replica_bounds());
+        let mut assignment = Assignment::new(self.order.len(), self.max_replicas_per_node());
         self.keep_current_replicas(&mut assignment);
         self.fill(&mut assignment, Zones::Spread);
         self.fill(&mut assignment, Zones::Any);
         self.fill_regardless_of_load(&mut assignment);
-        let mut replicas = assignment.into_shards();
+        let mut replicas = assignment.into_nodes_per_shard();
         for (nodes, order) in replicas.iter_mut().zip(&self.order) {
             // Draining nodes are not in `order` and sort last.
             nodes.sort_by_key(|node| {
@@ -213,7 +213,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the maximum number of replicas for each node. Draining nodes keep their replicas and need no bound.
-    fn replica_bounds(&self) -> Vec<usize> {
+    fn max_replicas_per_node(&self) -> Vec<usize> {
         let draining = |nodes: &Vec<usize>| nodes.iter().filter(|node| !self.is_up(**node)).count();
         let held_by_draining: usize = self.current.iter().map(draining).sum();
         let up = self.order.first().map_or(0, Vec::len);

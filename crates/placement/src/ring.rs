@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::Xxh3;
 const POINTS_PER_WEIGHT: u32 = 64;
 
 pub struct Ring {
-    points: HashRing<Point, FixedHash>,
+    points: HashRing<Point, PortableHashBuilder>,
     nodes: usize,
 }
 
@@ -32,7 +32,7 @@ impl Ring {
             names.insert(node);
             points.extend((0..POINTS_PER_WEIGHT * u32::from(weight)).map(|index| Point { node, index }));
         }
-        let mut ring = HashRing::with_hasher(FixedHash);
+        let mut ring = HashRing::with_hasher(PortableHashBuilder);
         // Add in sorted order, so that points with equal hashes are ordered the same on every machine.
         ring.batch_add(points.into_iter().collect());
         Ring { points: ring, nodes: names.len() }
@@ -77,9 +77,9 @@ impl Hash for ShardKey {
 }
 
 #[derive(Clone)]
-struct FixedHash;
+struct PortableHashBuilder;
 
-impl BuildHasher for FixedHash {
+impl BuildHasher for PortableHashBuilder {
     type Hasher = Xxh3;
 
     fn build_hasher(&self) -> Xxh3 {

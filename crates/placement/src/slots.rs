@@ -34,11 +34,11 @@ pub fn slots_of(shard: ShardId, shard_count: u16) -> Range<u16> {
 }
 
 fn slots_per_shard(shard_count: u16) -> u16 {
-    assert!(is_shard_count(shard_count), "{shard_count} shards: must be a power of two, at most {MAX_SHARDS}");
+    assert!(is_valid_shard_count(shard_count), "{shard_count} shards: must be a power of two, at most {MAX_SHARDS}");
     SLOTS / shard_count
 }
 
-pub(crate) fn is_shard_count(count: u16) -> bool {
+pub(crate) fn is_valid_shard_count(count: u16) -> bool {
     count.is_power_of_two() && count <= MAX_SHARDS
 }
 

@@ -68,14 +68,14 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         name: descriptor.name().to_owned(),
         request: request.name().to_owned(),
         response: response.name().to_owned(),
-        kind: enum_field(rules, "kind"),
-        scope: enum_field(rules, "scope"),
-        resume: enum_field(rules, "resume"),
+        kind: enum_option_without_prefix(rules, "kind"),
+        scope: enum_option_without_prefix(rules, "scope"),
+        resume: enum_option_without_prefix(rules, "resume"),
         feature_level: rules.get_field_by_name("feature_level").and_then(|level| level.as_u32()).unwrap_or(0).max(1),
         resource: request.get_field(1).filter(|field| matches!(field.name(), "name" | "parent")),
         request_id: with_role("FIELD_ROLE_REQUEST_ID"),
         at_most_once: with_role("FIELD_ROLE_AT_MOST_ONCE"),
-        frame: field_of_type(pool, "ClientFrame", &request),
+        frame: find_frame_field_by_message_type(pool, "ClientFrame", &request),
         has_revision: response.get_field_by_name("revision").is_some(),
         has_large_response: response.fields().any(|field| {
             let is_single = !field.is_list() && !field.is_map();
@@ -83,7 +83,7 @@ fn read(pool: &DescriptorPool, descriptor: &MethodDescriptor) -> Result<Method, 
         }),
     };
     check(&method, descriptor)?;
-    check_frame(&method, field_of_type(pool, "ServerFrame", &response))?;
+    check_method_frame_field_numbers(&method, find_frame_field_by_message_type(pool, "ServerFrame", &response))?;
     Ok(method)
 }
 
@@ -118,7 +118,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
     rules.into_iter().try_for_each(|(holds, rule)| holds.then_some(()).ok_or(rule))
 }
 
-fn check_frame(method: &Method, reply: Option<FieldDescriptor>) -> Result<(), &'static str> {
+fn check_method_frame_field_numbers(method: &Method, reply: Option<FieldDescriptor>) -> Result<(), &'static str> {
     let identity = |field: &FieldDescriptor| (field.name().to_owned(), field.number());
     if method.frame.as_ref().map(identity) != reply.as_ref().map(identity) {
         return Err("its fields in ClientFrame and ServerFrame must have the same name and number");
@@ -131,13 +131,17 @@ fn check_frame(method: &Method, reply: Option<FieldDescriptor>) -> Result<(), &'
     }
 }
 
-fn field_of_type(pool: &DescriptorPool, frame: &str, message: &MessageDescriptor) -> Option<FieldDescriptor> {
+fn find_frame_field_by_message_type(
+    pool: &DescriptorPool,
+    frame: &str,
+    message: &MessageDescriptor,
+) -> Option<FieldDescriptor> {
     let frame = pool.get_message_by_name(&format!("{PACKAGE}.{frame}"))?;
     frame.fields().find(|field| field.kind().as_message() == Some(message))
 }
 
 /// Returns the name of an enum field's value without its prefix: `READ` if the field `kind` is `KIND_READ`.
-fn enum_field(rules: &DynamicMessage, field: &str) -> String {
+fn enum_option_without_prefix(rules: &DynamicMessage, field: &str) -> String {
     let name = rules.fields().find(|(found, _)| found.name() == field);
     let name = name.and_then(|(field, value)| enum_value_name(&field.kind(), value.as_enum_number()));
     name.map_or("UNSPECIFIED".to_owned(), |name| name[field.len() + 1..].to_owned())

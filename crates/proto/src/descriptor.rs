@@ -23,7 +23,7 @@ const MESSAGE_ENUM: i32 = 4;
 const ENUM_VALUE: i32 = 2;
 const SERVICE_METHOD: i32 = 2;
 
-fn public_files() -> Vec<FileDescriptorProto> {
+fn public_proto_file_descriptors() -> Vec<FileDescriptorProto> {
     let set = FileDescriptorSet::decode(WITH_COMMENTS).expect("the build wrote a descriptor set");
     set.file.into_iter().filter(|file| file.package() == PACKAGE).collect()
 }
@@ -74,13 +74,13 @@ fn comment(file: &FileDescriptorProto, path: &[i32]) -> String {
 
 /// Every reason of `error_reason.proto`.
 pub(crate) fn error_reasons() -> Vec<ErrorReason> {
-    documented_reasons().into_iter().map(|(reason, _)| reason).collect()
+    error_reasons_with_comments().into_iter().map(|(reason, _)| reason).collect()
 }
 
 /// Every reason with the comment it has in `error_reason.proto`.
-pub(crate) fn documented_reasons() -> Vec<(ErrorReason, String)> {
+pub(crate) fn error_reasons_with_comments() -> Vec<(ErrorReason, String)> {
     let mut reasons = Vec::new();
-    for file in public_files() {
+    for file in public_proto_file_descriptors() {
         for (path, item) in enums(&file).into_iter().filter(|(_, item)| item.name() == "ErrorReason") {
             for (index, value) in item.value.iter().enumerate() {
                 let reason = ErrorReason::try_from(value.number()).expect("generated from the same file");
@@ -113,7 +113,7 @@ fn api_descriptor_matches_the_committed_file() {
 /// A gateway chooses the host for a request by reading only the request's field 1.
 #[test]
 fn field_1_of_every_request_is_its_resource() {
-    let files = public_files();
+    let files = public_proto_file_descriptors();
     let mut seen = 0;
     for method in files.iter().flat_map(|file| &file.service).flat_map(|service| &service.method) {
         assert!(method.input_type().starts_with(".conclave.v1."), "{}", method.name());
@@ -144,7 +144,7 @@ fn assert_field_1_is_a_string_named(message: &DescriptorProto, names: &[&str]) {
 /// request's `after_revision`. Every stream response must therefore have the same fields as a session's event frames.
 #[test]
 fn server_streams_have_the_fields_needed_to_resume() {
-    let files = public_files();
+    let files = public_proto_file_descriptors();
     let all: Vec<_> = files.iter().flat_map(messages).collect();
     let find = |name: &str| {
         let name = name.trim_start_matches(".conclave.v1");
@@ -177,7 +177,7 @@ fn server_streams_have_the_fields_needed_to_resume() {
 /// field as the body.
 #[test]
 fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants() {
-    let files = public_files();
+    let files = public_proto_file_descriptors();
     for frame in [".ClientFrame", ".ServerFrame"] {
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == frame).expect("the frame is in the package");
@@ -234,7 +234,7 @@ fn frame_header_fields_are_below_10_and_body_field_numbers_match_the_constants()
 /// the scope (permission) that the method needs.
 #[test]
 fn comment_of_a_method_names_its_scope() {
-    for file in public_files() {
+    for file in public_proto_file_descriptors() {
         for (service_index, service) in (0..).zip(&file.service) {
             for (index, method) in (0..).zip(&service.method) {
                 let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
@@ -256,7 +256,7 @@ fn comment_of_a_method_names_its_scope() {
 #[test]
 fn every_declaration_in_the_public_proto_files_has_a_comment() {
     let mut bare = Vec::new();
-    for file in public_files() {
+    for file in public_proto_file_descriptors() {
         let mut look = |what: String, path: &[i32]| {
             if comment(&file, path).is_empty() {
                 bare.push(format!("{}: {what}", file.name()));
@@ -287,7 +287,7 @@ fn every_declaration_in_the_public_proto_files_has_a_comment() {
 
 #[test]
 fn enum_values_are_prefixed_and_value_0_is_unspecified() {
-    for file in public_files() {
+    for file in public_proto_file_descriptors() {
         for (_, item) in enums(&file) {
             let prefix = screaming(item.name());
             assert_eq!(item.value[0].name(), format!("{prefix}_UNSPECIFIED"));
@@ -312,7 +312,7 @@ fn screaming(camel: &str) -> String {
 
 #[test]
 fn timestamp_fields_end_in_time_and_no_field_has_an_is_prefix() {
-    for file in public_files() {
+    for file in public_proto_file_descriptors() {
         for (name, _, message) in messages(&file) {
             for field in &message.field {
                 let is_time = field.type_name() == ".google.protobuf.Timestamp";

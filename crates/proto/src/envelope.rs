@@ -80,7 +80,7 @@ impl<'a> ClientEnvelope<'a> {
         self.body.is_some_and(|body| body::DURABLE.contains(&body.field))
     }
 
-    /// Returns the encoded `Hello` if that is the frame's body. Use [`peek_field_1`] on it to get the room.
+    /// Returns the encoded `Hello` if that is the frame's body. Use [`peek_resource_name`] on it to get the room.
     pub fn hello(&self) -> Option<&'a [u8]> {
         self.message(body::HELLO)
     }
@@ -128,7 +128,7 @@ impl<'a> ServerEnvelope<'a> {
 
 /// Returns field 1 of a request, which holds the resource name. Returns `None` if the field is absent, which in
 /// protobuf means an empty name.
-pub fn peek_field_1(request: &[u8]) -> Result<Option<&str>, Malformed> {
+pub fn peek_resource_name(request: &[u8]) -> Result<Option<&str>, Malformed> {
     let mut resource = None;
     for field in Fields::of(request) {
         if let (1, value) = field? {
@@ -179,7 +179,7 @@ mod tests {
     use super::*;
     use crate::v1::{self, client_frame, server_frame};
 
-    fn client_body() -> impl Strategy<Value = client_frame::Body> {
+    fn arbitrary_client_frame_body() -> impl Strategy<Value = client_frame::Body> {
         prop_oneof![
             ("[a-z/]{0,80}", prop::collection::vec(any::<u8>(), 0..300), any::<u64>()).prop_map(
                 |(room, token, sent_sequence)| client_frame::Body::Hello(v1::Hello {
@@ -217,7 +217,7 @@ mod tests {
     /// defines field 9.
     const UNKNOWN_SUBSCRIBE_FIELD: [u8; 2] = [0x78, 0x07];
 
-    fn frame_of(body: client_frame::Body) -> v1::ClientFrame {
+    fn client_frame_with_body(body: client_frame::Body) -> v1::ClientFrame {
         v1::ClientFrame { sequence: 5, acknowledged: 4, subscription: 3, body: Some(body) }
     }
 
@@ -306,7 +306,7 @@ mod tests {
         }
 
         #[test]
-        fn peeked_client_frame_matches_the_encoded_frame(numbers: [u64; 3], sent in prop::option::of(client_body())) {
+        fn peeked_client_frame_matches_the_encoded_frame(numbers: [u64; 3], sent in prop::option::of(arbitrary_client_frame_body())) {
             let [sequence, acknowledged, subscription] = numbers;
             let frame = v1::ClientFrame { sequence, acknowledged, subscription, body: sent.clone() }.encode_to_vec();
             let seen = ClientEnvelope::peek(&frame).expect("a frame");
@@ -314,7 +314,7 @@ mod tests {
             let body = seen.body.map(|body| (body.field, body.message.to_vec()));
             prop_assert_eq!(body, sent.as_ref().map(body_field_number_and_bytes));
             if let Some(client_frame::Body::Hello(hello)) = sent {
-                let room = peek_field_1(seen.hello().expect("hello")).expect("text").unwrap_or_default();
+                let room = peek_resource_name(seen.hello().expect("hello")).expect("text").unwrap_or_default();
                 prop_assert_eq!(room, hello.room);
             }
         }
@@ -339,7 +339,7 @@ mod tests {
                 prop_assert_eq!(peeked.sequence, decoded.sequence);
                 prop_assert_eq!(peeked.acknowledged, decoded.acknowledged);
             }
-            let (peeked, decoded) = (peek_field_1(&bytes), v1::GetRoomRequest::decode(&bytes[..]));
+            let (peeked, decoded) = (peek_resource_name(&bytes), v1::GetRoomRequest::decode(&bytes[..]));
             if let (Ok(peeked), Ok(decoded)) = (peeked, decoded) {
                 prop_assert_eq!(peeked.unwrap_or_default(), decoded.name);
             }
@@ -350,7 +350,7 @@ mod tests {
     #[test]
     fn without_sequence_removes_only_the_sequence() {
         let attach = v1::AttachParticipantRequest { parent: "rooms/a".into(), ..Default::default() };
-        let frame = frame_of(client_frame::Body::AttachParticipant(attach));
+        let frame = client_frame_with_body(client_frame::Body::AttachParticipant(attach));
         let mut bytes = frame.encode_to_vec();
         bytes.extend_from_slice(&UNKNOWN_FIELD);
         let again = without_sequence(&bytes).expect("a frame");
@@ -362,11 +362,11 @@ mod tests {
 
     #[test]
     fn envelope_identifies_subscription_and_participant_frames() {
-        let subscribe = frame_of(client_frame::Body::Subscribe(v1::Subscribe::default())).encode_to_vec();
-        let unsubscribe = frame_of(client_frame::Body::Unsubscribe(v1::Unsubscribe {})).encode_to_vec();
-        let attach = frame_of(client_frame::Body::AttachParticipant(Default::default())).encode_to_vec();
-        let detach = frame_of(client_frame::Body::DetachParticipant(Default::default())).encode_to_vec();
-        let ping = frame_of(client_frame::Body::Ping(v1::Ping {})).encode_to_vec();
+        let subscribe = client_frame_with_body(client_frame::Body::Subscribe(v1::Subscribe::default())).encode_to_vec();
+        let unsubscribe = client_frame_with_body(client_frame::Body::Unsubscribe(v1::Unsubscribe {})).encode_to_vec();
+        let attach = client_frame_with_body(client_frame::Body::AttachParticipant(Default::default())).encode_to_vec();
+        let detach = client_frame_with_body(client_frame::Body::DetachParticipant(Default::default())).encode_to_vec();
+        let ping = client_frame_with_body(client_frame::Body::Ping(v1::Ping {})).encode_to_vec();
         let kinds = [&subscribe, &unsubscribe, &attach, &detach, &ping].map(|frame| {
             let seen = ClientEnvelope::peek(frame).expect("a frame");
             let kinds = [seen.subscribe(), seen.attach_participant(), seen.detach_participant()].map(|is| is.is_some());

@@ -105,11 +105,11 @@ pub struct UpdatePart<'a> {
 
 impl UpdatePart<'_> {
     fn len(&self) -> usize {
-        bytes_len(DOCUMENT, self.document.as_bytes())
-            + bytes_len(UPDATE, self.update)
-            + uint_len(STATE, self.state.into())
-            + uint_len(PART, self.part.into())
-            + uint_len(MORE, self.more.into())
+        encoded_bytes_field_len(DOCUMENT, self.document.as_bytes())
+            + encoded_bytes_field_len(UPDATE, self.update)
+            + encoded_uint_field_len(STATE, self.state.into())
+            + encoded_uint_field_len(PART, self.part.into())
+            + encoded_uint_field_len(MORE, self.more.into())
     }
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -137,11 +137,11 @@ fn encoded(
     content: impl FnOnce(&mut Vec<u8>),
 ) -> EncodedEvent {
     let time = time.map(timestamp);
-    let event_len = uint_len(REVISION, revision)
-        + time.map_or(0, |time| message_len(TIME, time.encoded_len()))
-        + bytes_len(PARTICIPANT, participant.as_bytes())
-        + message_len(kind.field, kind.len);
-    let mut bytes = Vec::with_capacity(message_len(EVENTS, event_len));
+    let event_len = encoded_uint_field_len(REVISION, revision)
+        + time.map_or(0, |time| encoded_message_field_len(TIME, time.encoded_len()))
+        + encoded_bytes_field_len(PARTICIPANT, participant.as_bytes())
+        + encoded_message_field_len(kind.field, kind.len);
+    let mut bytes = Vec::with_capacity(encoded_message_field_len(EVENTS, event_len));
     put_key_and_length(&mut bytes, EVENTS, event_len);
     put_uint(&mut bytes, REVISION, revision);
     if let Some(time) = time {
@@ -157,16 +157,16 @@ fn encoded(
 
 /// Returns the encoded size of a nested message, including its field key and length prefix. Key and prefix are written
 /// even for an empty message.
-fn message_len(field: u32, len: usize) -> usize {
+fn encoded_message_field_len(field: u32, len: usize) -> usize {
     key_len(field) + encoded_len_varint(len as u64) + len
 }
 
 /// Returns the encoded size of a bytes field; 0 for an empty value, which is omitted.
-fn bytes_len(field: u32, value: &[u8]) -> usize {
-    if value.is_empty() { 0 } else { message_len(field, value.len()) }
+fn encoded_bytes_field_len(field: u32, value: &[u8]) -> usize {
+    if value.is_empty() { 0 } else { encoded_message_field_len(field, value.len()) }
 }
 
-fn uint_len(field: u32, value: u64) -> usize {
+fn encoded_uint_field_len(field: u32, value: u64) -> usize {
     if value == 0 { 0 } else { key_len(field) + encoded_len_varint(value) }
 }
 

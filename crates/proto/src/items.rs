@@ -80,14 +80,14 @@ pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
 
 /// Checks that a `request_id` is empty or at most 64 bytes.
 pub fn check_request_id(request_id: &str) -> Result<(), ApiError> {
-    at_most("request_id", MAX_REQUEST_ID_BYTES, request_id.len())
+    check_field_size_limit("request_id", MAX_REQUEST_ID_BYTES, request_id.len())
 }
 
 fn check_item_count(count: usize) -> Result<(), ApiError> {
     if count == 0 {
         return Err(ApiError::field_invalid("items", "must not be empty"));
     }
-    at_most("items", MAX_BATCH_ITEMS, count)
+    check_field_size_limit("items", MAX_BATCH_ITEMS, count)
 }
 
 fn check_item(item: &[u8], index: usize) -> Result<(), ApiError> {
@@ -136,7 +136,7 @@ impl Headers {
     }
 }
 
-pub(crate) fn at_most(field: &str, limit: usize, actual: usize) -> Result<(), ApiError> {
+pub(crate) fn check_field_size_limit(field: &str, limit: usize, actual: usize) -> Result<(), ApiError> {
     check(actual, limit, || field.to_owned())
 }
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use conclave_types::limits::{MAX_MESSAGE_BYTES, MAX_MESSAGE_TYPE_BYTES, MAX_RECEIVERS};
 use prost::Message;
 
-use crate::items::{Headers, MAX_CONTENT_TYPE_BYTES, at_most, check, check_request_id};
+use crate::items::{Headers, MAX_CONTENT_TYPE_BYTES, check, check_field_size_limit, check_request_id};
 use crate::status::ApiError;
 use crate::v1;
 use crate::wire::{Fields, Malformed};
@@ -64,7 +64,7 @@ impl<'a> ReceivedEphemeral<'a> {
                 _ => {}
             }
         }
-        at_most("to", MAX_RECEIVERS, to.len())?;
+        check_field_size_limit("to", MAX_RECEIVERS, to.len())?;
         Ok(ReceivedEphemeral { parent, message: checked(request, message)?, to })
     }
 }

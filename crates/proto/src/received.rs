@@ -72,7 +72,7 @@ mod tests {
     use super::*;
     use crate::v1::{NewItem, SendItemsRequest};
 
-    fn frame_of(request: SendItemsRequest) -> ClientFrame {
+    fn send_items_frame(request: SendItemsRequest) -> ClientFrame {
         let body = Some(client_frame::Body::SendItems(request));
         ClientFrame { sequence: 7, acknowledged: 300, subscription: 0, body }
     }
@@ -86,13 +86,13 @@ mod tests {
         let item = NewItem { body: "hi".into(), ..Default::default() };
         let request =
             SendItemsRequest { parent: "rooms/a/queues/b".into(), items: vec![item; 2], ..Default::default() };
-        let plain = received(&frame_of(request.clone()));
+        let plain = received(&send_items_frame(request.clone()));
         let Some(ReceivedBody::SendWithoutOptions(send)) = plain.body else { panic!("{plain:?}") };
         assert_eq!((plain.sequence, plain.acknowledged, send.items.len()), (7, 300, 2));
 
-        let named = frame_of(SendItemsRequest { request_id: "once".into(), ..request.clone() });
+        let named = send_items_frame(SendItemsRequest { request_id: "once".into(), ..request.clone() });
         assert_eq!(received(&named).body, named.body.map(|body| ReceivedBody::Asked(Box::new(body))));
-        let subscribed = ClientFrame { subscription: 1, ..frame_of(request) };
+        let subscribed = ClientFrame { subscription: 1, ..send_items_frame(request) };
         assert_eq!(received(&subscribed).subscription, 1);
         assert_eq!(received(&ClientFrame { sequence: 1, ..Default::default() }).body, None);
     }

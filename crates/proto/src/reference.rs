@@ -37,7 +37,7 @@ fn compare(name: &str, page: &str) {
 
 #[test]
 fn errors_page_is_up_to_date() {
-    compare("errors.md", &errors::page(&crate::descriptor::documented_reasons()));
+    compare("errors.md", &errors::page(&crate::descriptor::error_reasons_with_comments()));
 }
 
 #[test]

@@ -78,14 +78,14 @@ const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ep
 
 /// Returns the room part of a resource name, which is all that routing needs.
 pub fn room_of(resource: &str) -> Result<RoomName, ResourceError> {
-    Ok(split_room(resource, "rooms/{room} or a resource of a room")?.0)
+    Ok(split_resource_name_after_room(resource, "rooms/{room} or a resource of a room")?.0)
 }
 
 impl FromStr for RoomPath {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        match split_room(text, ROOM_FORM)? {
+        match split_resource_name_after_room(text, ROOM_FORM)? {
             (room, None) => Ok(RoomPath { room }),
             (_, Some(_)) => Err(ResourceError::Form { expected: ROOM_FORM }),
         }
@@ -132,7 +132,7 @@ impl FromStr for SubscribedResource {
     type Err = ResourceError;
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
-        let (room, rest) = split_room(text, SUBSCRIBED_FORM)?;
+        let (room, rest) = split_resource_name_after_room(text, SUBSCRIBED_FORM)?;
         match rest {
             None => Ok(SubscribedResource::Room(room)),
             Some("messages") => Ok(SubscribedResource::Messages(room)),
@@ -169,12 +169,15 @@ fn split_room_and_child_name<'a>(
     collection: &str,
     expected: &'static str,
 ) -> Result<(RoomName, &'a str), ResourceError> {
-    let (room, rest) = split_room(text, expected)?;
+    let (room, rest) = split_resource_name_after_room(text, expected)?;
     let child = rest.and_then(|rest| rest.strip_prefix(collection)).ok_or(ResourceError::Form { expected })?;
     Ok((room, child))
 }
 
-fn split_room<'a>(text: &'a str, expected: &'static str) -> Result<(RoomName, Option<&'a str>), ResourceError> {
+fn split_resource_name_after_room<'a>(
+    text: &'a str,
+    expected: &'static str,
+) -> Result<(RoomName, Option<&'a str>), ResourceError> {
     let path = text.strip_prefix("rooms/").ok_or(ResourceError::Form { expected })?;
     let (room, rest) = match path.split_once('/') {
         Some((room, rest)) => (room, Some(rest)),

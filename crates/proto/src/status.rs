@@ -161,7 +161,7 @@ mod tests {
     /// The code named in each comment of error_reason.proto must match `code_of`.
     #[test]
     fn every_reason_has_its_documented_code() {
-        for (reason, comment) in crate::descriptor::documented_reasons() {
+        for (reason, comment) in crate::descriptor::error_reasons_with_comments() {
             let code = format!("{:?}", code_of(reason));
             let documented: String =
                 comment.split(|c: char| !c.is_ascii_uppercase() && c != '_').collect::<Vec<_>>().join(" ");

@@ -16,7 +16,7 @@ pub fn duration_of_ms(ms: u64) -> prost_types::Duration {
 }
 
 /// Converts a timestamp to milliseconds, clamping times before the epoch to 0. `None` if it is invalid.
-pub fn timestamp_of(time: &prost_types::Timestamp) -> Option<Timestamp> {
+pub fn timestamp_from_protobuf(time: &prost_types::Timestamp) -> Option<Timestamp> {
     let nanos = u64::try_from(time.nanos).ok().filter(|nanos| *nanos < 1_000_000_000)?;
     let Ok(seconds) = u64::try_from(time.seconds) else { return Some(Timestamp(0)) };
     Some(Timestamp(seconds.checked_mul(MS_PER_SECOND)?.checked_add(nanos / NANOS_PER_MS as u64)?))

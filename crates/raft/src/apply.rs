@@ -110,7 +110,7 @@ impl Applier {
     async fn apply_batch(&mut self, work: Vec<Work>) -> Result<(), io::Error> {
         let Some((last, _)) = work.last() else { return Ok(()) };
         self.log.written(last.log_id.index).await.map_err(io::Error::other)?;
-        match self.apply_and_write_batch(work) {
+        match self.apply_entries_and_write_state(work) {
             Ok(()) => Ok(()),
             Err(error) => {
                 if let ApplyError::Write(engine) = &error {
@@ -121,7 +121,7 @@ impl Applier {
         }
     }
 
-    fn apply_and_write_batch(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
+    fn apply_entries_and_write_state(&mut self, work: Vec<Work>) -> Result<(), ApplyError> {
         let mut writes = WriteBatch::new();
         let membership_before = *self.membership.log_id();
         let committed = self.advance_applied_and_membership(&work);
@@ -133,7 +133,7 @@ impl Applier {
         if replies.len() != committed.len() {
             return Err(ApplyError::Replies { replies: replies.len(), entries: committed.len() });
         }
-        self.put_applied(&mut writes);
+        self.put_applied_log_id(&mut writes);
         if *self.membership.log_id() != membership_before {
             self.put_membership(&mut writes);
         }
@@ -177,7 +177,7 @@ impl Applier {
         committed
     }
 
-    fn put_applied(&self, writes: &mut WriteBatch) {
+    fn put_applied_log_id(&self, writes: &mut WriteBatch) {
         if let Some(applied) = &self.applied {
             let key = keys::applied(self.group);
             let value = keys::encode_log_id(&key, applied);
@@ -218,7 +218,7 @@ impl Applier {
         let replacing = self.lane.replace();
         self.log.queue.write_durably(WriteBatch::new(), None).await.map_err(io::Error::other)?;
         reached(Point::SnapshotInstalling);
-        if let Err(error) = self.replace_state(meta, state) {
+        if let Err(error) = self.replace_state_with_snapshot(meta, state) {
             self.log.queue.fail(error.clone()).await;
             return Err(io::Error::other(error));
         }
@@ -231,7 +231,7 @@ impl Applier {
         Ok(())
     }
 
-    fn replace_state(&self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), EngineError> {
+    fn replace_state_with_snapshot(&self, meta: &SnapshotMeta, state: SnapshotState) -> Result<(), EngineError> {
         state.staged(&self.engine, self.group, meta)?.install()
     }
 }

@@ -133,7 +133,7 @@ impl StateWriteLock {
     }
 
     fn changes_only_local_keys(&self, write: &Operation<'_>) -> bool {
-        let local = keys::local_state(self.group);
+        let local = keys::local_write_key_range(self.group);
         let holds = |key: &[u8]| *local.from <= *key && *key < *local.to;
         write.family() == Family::State
             && match *write {

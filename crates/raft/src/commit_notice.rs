@@ -61,7 +61,7 @@ impl Session {
             };
             request = next;
         }
-        if Instant::now() >= due || !self.can_delay_commit_notice(&request) {
+        if Instant::now() >= due || !self.can_delay_sending_commit_index(&request) {
             return Some(self.announce(request));
         }
         Some(Request { leader_commit: self.announced, ..request })
@@ -70,7 +70,7 @@ impl Session {
     /// True if the leader may omit the new commit index from `request` and send it with a later request. Two conditions
     /// must hold. Fewer than `MAX_UNANNOUNCED_COMMITS` commits are unknown to the follower. And `request` carries an
     /// uncommitted entry, whose commit will make openraft send the later request.
-    fn can_delay_commit_notice(&self, request: &Request) -> bool {
+    fn can_delay_sending_commit_index(&self, request: &Request) -> bool {
         let committed_end = index_after(request.leader_commit);
         let sent_end = index_after(request.entries.last().map(|entry| entry.log_id));
         committed_end < sent_end && committed_end < index_after(self.announced) + MAX_UNANNOUNCED_COMMITS

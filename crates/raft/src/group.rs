@@ -25,7 +25,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
-pub use errors::{BarrierError, InitializeError, LocalWriteError, MembershipError, ProposeError, TransferError};
+pub use errors::{
+    InitializeGroupError, LeadershipTransferError, LocalWriteError, MembershipError, ProposeError, ReadBarrierError,
+};
 pub(crate) use keeper::Keeper;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
 pub(crate) use ticking::LastLeaderContact;
@@ -86,16 +88,16 @@ impl Group {
     }
 
     /// Gives a new group its first members. Every member may call it with the same set.
-    pub async fn initialize(&self, members: BTreeMap<ReplicaId, PeerAddress>) -> Result<(), InitializeError> {
+    pub async fn initialize(&self, members: BTreeMap<ReplicaId, PeerAddress>) -> Result<(), InitializeGroupError> {
         if !members.contains_key(&self.0.id) {
-            return Err(InitializeError::Members(format!("replica {} is not among them", self.0.id.0)));
+            return Err(InitializeGroupError::Members(format!("replica {} is not among them", self.0.id.0)));
         }
         let members: BTreeMap<u64, PeerAddress> =
             members.into_iter().map(|(replica, address)| (replica.0, address)).collect();
         self.0.raft.initialize(members).await.map_err(|error| match error {
-            RaftError::APIError(OpenraftInitializeError::NotAllowed(_)) => InitializeError::AlreadyInitialized,
-            RaftError::APIError(error) => InitializeError::Members(error.to_string()),
-            RaftError::Fatal(_) => InitializeError::Stopped,
+            RaftError::APIError(OpenraftInitializeError::NotAllowed(_)) => InitializeGroupError::AlreadyInitialized,
+            RaftError::APIError(error) => InitializeGroupError::Members(error.to_string()),
+            RaftError::Fatal(_) => InitializeGroupError::Stopped,
         })
     }
 
@@ -132,10 +134,10 @@ impl Group {
 
     /// Returns once this replica has confirmed that it is still the leader, and has applied all writes acknowledged
     /// before the call.
-    pub async fn read_barrier(&self) -> Result<(), BarrierError> {
+    pub async fn read_barrier(&self) -> Result<(), ReadBarrierError> {
         let replica = &*self.0;
         if replica.node.is_damaged() {
-            return Err(BarrierError::Stopped);
+            return Err(ReadBarrierError::Stopped);
         }
         // If the leader cannot reach a quorum, openraft fails the read after one leader lease (`election_timeout_max`).
         // Wait at most two leases for openraft's answer.
@@ -145,12 +147,12 @@ impl Group {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
                 let (leader, term) = replica.forward(forward);
-                Err(BarrierError::NotLeader { leader, term })
+                Err(ReadBarrierError::NotLeader { leader, term })
             }
             Ok(Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_)))) | Err(_) => {
-                Err(BarrierError::NoQuorum)
+                Err(ReadBarrierError::NoQuorum)
             }
-            Ok(Err(RaftError::Fatal(_))) => Err(BarrierError::Stopped),
+            Ok(Err(RaftError::Fatal(_))) => Err(ReadBarrierError::Stopped),
         }
     }
 
@@ -177,18 +179,18 @@ impl Group {
     /// Transfers leadership to a fully caught-up voter and returns the new leader. During the transfer, this replica
     /// rejects new proposals and lets pending proposals finish. The transfer request is sent only once. If the request
     /// is lost, the group has no leader until the next election.
-    pub async fn transfer_leader(&self) -> Result<ReplicaId, TransferError> {
+    pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
         let replica = &*self.0;
         let deadline = Instant::now() + replica.node.options.transfer_timeout;
         if replica.leading.borrow().is_none() {
-            return Err(TransferError::NotLeader);
+            return Err(LeadershipTransferError::NotLeader);
         }
         if replica.handing_over.swap(true, Ordering::SeqCst) {
-            return Err(TransferError::InProgress);
+            return Err(LeadershipTransferError::InProgress);
         }
         let _reset = ResetOnDrop(&replica.handing_over);
         let target = replica.wait_for_caught_up_voter(deadline).await?;
-        replica.raft.trigger().transfer_leader(target.0).await.map_err(|_| TransferError::Stopped)?;
+        replica.raft.trigger().transfer_leader(target.0).await.map_err(|_| LeadershipTransferError::Stopped)?;
         replica.wait_for_new_leader(deadline).await
     }
 
@@ -200,14 +202,14 @@ impl Group {
     /// as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
         let added = self.0.raft.add_learner(replica.0, address, false).await;
-        added.map(|_| ()).map_err(|error| self.0.membership_error(error))
+        added.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Removes learners from the group.
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
         let removed = self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false).await;
-        removed.map(|_| ()).map_err(|error| self.0.membership_error(error))
+        removed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Makes exactly the replicas in `voters` the group's voters, and removes the other voters from the group. Each
@@ -217,11 +219,11 @@ impl Group {
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
         let voters: BTreeSet<u64> = voters.into_iter().map(|replica| replica.0).collect();
         let changed = self.0.raft.change_membership_if(voters, false, unchanged).await;
-        changed.map(|_| ()).map_err(|error| self.0.membership_error(error))
+        changed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Returns the last commit index reported by a leader, or `None` if no leader was heard since startup.
-    pub fn cluster_committed(&self) -> Option<u64> {
+    pub fn last_commit_index_from_leader(&self) -> Option<u64> {
         self.0.metrics().cluster_committed.map(|position| position.index)
     }
 
@@ -356,28 +358,28 @@ impl Replica {
     }
 
     /// Waits for a voter that has the whole log and responded recently. Prefers the one that responded last.
-    async fn wait_for_caught_up_voter(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
+    async fn wait_for_caught_up_voter(&self, deadline: Instant) -> Result<ReplicaId, LeadershipTransferError> {
         let mut changes = self.raft.metrics();
         loop {
             let metrics = changes.borrow_watched().clone();
             if metrics.running_state.is_err() {
-                return Err(TransferError::Stopped);
+                return Err(LeadershipTransferError::Stopped);
             }
             if !metrics.state.is_leader() {
-                return Err(TransferError::NotLeader);
+                return Err(LeadershipTransferError::NotLeader);
             }
             if let Some(target) = find_caught_up_voter(&metrics, self.node.options.election_timeout_max) {
                 return Ok(target);
             }
             match timeout_at(deadline, changes.changed()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(TransferError::Stopped),
-                Err(_) => return Err(TransferError::NoTarget),
+                Ok(Err(_)) => return Err(LeadershipTransferError::Stopped),
+                Err(_) => return Err(LeadershipTransferError::NoTarget),
             }
         }
     }
 
-    async fn wait_for_new_leader(&self, deadline: Instant) -> Result<ReplicaId, TransferError> {
+    async fn wait_for_new_leader(&self, deadline: Instant) -> Result<ReplicaId, LeadershipTransferError> {
         let mut changes = self.raft.server_metrics();
         loop {
             let leader = changes.borrow_watched().current_leader;
@@ -386,16 +388,16 @@ impl Replica {
             }
             match timeout_at(deadline, changes.changed()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return Err(TransferError::Stopped),
+                Ok(Err(_)) => return Err(LeadershipTransferError::Stopped),
                 Err(_) => {
                     tracing::warn!(group = self.group.0, replica = self.id.0, "the leadership transfer timed out");
-                    return Err(TransferError::TimedOut);
+                    return Err(LeadershipTransferError::TimedOut);
                 }
             }
         }
     }
 
-    fn membership_error(&self, error: RaftError<Raft, ClientWriteError<Raft>>) -> MembershipError {
+    fn to_membership_error(&self, error: RaftError<Raft, ClientWriteError<Raft>>) -> MembershipError {
         match error {
             RaftError::Fatal(_) => MembershipError::Stopped,
             RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => {

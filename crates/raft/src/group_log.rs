@@ -16,9 +16,9 @@ use tokio::sync::watch;
 
 use crate::keys;
 use crate::limits::{MAX_APPLY_BYTES, MAX_APPLY_ENTRIES, MAX_POINT_DELETES};
-use crate::log_cache::{CacheBudget, LogCache, size};
+use crate::log_cache::{LogCache, LogCacheBudget, size};
 use crate::log_scrub::ScrubProgress;
-use crate::log_writer::{Acknowledge, LogQueue, LogWrite, WriterGone};
+use crate::log_writer::{Acknowledge, LogQueue, LogWrite, LogWriterStopped};
 use crate::milestones::Milestones;
 use crate::stored_log::{StoredLog, index_after};
 use crate::types::{Entry, EntryPayload, LogId, Vote};
@@ -63,7 +63,7 @@ impl GroupLog {
         group: GroupId,
         engine: Arc<dyn Engine>,
         queue: LogQueue,
-        budget: &Arc<CacheBudget>,
+        budget: &Arc<LogCacheBudget>,
     ) -> Result<Arc<GroupLog>, EngineError> {
         let StoredLog { vote, committed, purged, last } = StoredLog::read(&*engine, group)?;
         let state = LogState {
@@ -107,7 +107,7 @@ impl GroupLog {
     }
 
     /// Saves the vote and returns once it is durable. Must not be called concurrently.
-    pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), WriterGone> {
+    pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), LogWriterStopped> {
         let mut batch = WriteBatch::new();
         let key = keys::vote(self.group);
         let value = keys::encode_vote(&key, &vote);
@@ -118,7 +118,7 @@ impl GroupLog {
     }
 
     /// Records the last committed log id in memory. The next append writes this log id to the engine.
-    pub(crate) fn note_committed(&self, committed: Option<LogId>) {
+    pub(crate) fn record_committed_log_id(&self, committed: Option<LogId>) {
         let mut state = self.state.lock();
         state.committed = committed;
         state.committed_changed = true;
@@ -130,10 +130,10 @@ impl GroupLog {
         &self,
         entries: impl IntoIterator<Item = Entry>,
         acknowledge: Acknowledge,
-    ) -> Result<(), WriterGone> {
+    ) -> Result<(), LogWriterStopped> {
         let (batch, end) = {
             let mut state = self.state.lock();
-            let batch = self.stage_entries(&mut state, entries);
+            let batch = self.record_and_encode_new_entries(&mut state, entries);
             let written_end = *self.written_end.borrow();
             state.cache.shrink(written_end);
             (batch, state.end())
@@ -142,7 +142,11 @@ impl GroupLog {
         self.queue.write(LogWrite { batch, log_end, acknowledge: Some(acknowledge), is_vote: false }).await
     }
 
-    fn stage_entries(&self, state: &mut LogState, entries: impl IntoIterator<Item = Entry>) -> WriteBatch {
+    fn record_and_encode_new_entries(
+        &self,
+        state: &mut LogState,
+        entries: impl IntoIterator<Item = Entry>,
+    ) -> WriteBatch {
         let mut batch = WriteBatch::new();
         for entry in entries {
             let index = entry.log_id.index;
@@ -155,7 +159,7 @@ impl GroupLog {
             }
             state.last = Some(entry.log_id);
             if let EntryPayload::Normal(payload) = &entry.payload {
-                payload.note_appended();
+                payload.notify_proposer_of_append();
             }
             state.cache.push(entry);
         }
@@ -171,7 +175,7 @@ impl GroupLog {
 
     /// Deletes the entries after `last`, and returns once the deletion is durable. Without that wait, a crash could
     /// bring the deleted entries back alongside a later vote or later entries. Must not be called concurrently.
-    pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), WriterGone> {
+    pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), LogWriterStopped> {
         let (from, to) = {
             let mut state = self.state.lock();
             let from = index_after(last).max(state.start);
@@ -195,7 +199,7 @@ impl GroupLog {
     /// Deletes the entries up to `to`, inclusive, without waiting for the write. If a crash loses the deletion, the log
     /// is merely longer. The state changes of these entries were written before the deletion, and a crash loses only
     /// the newest writes. So a crash never loses both an entry and its state changes. Must not be called concurrently.
-    pub(crate) async fn purge(&self, to: LogId) -> Result<(), WriterGone> {
+    pub(crate) async fn purge(&self, to: LogId) -> Result<(), LogWriterStopped> {
         let (from, old_end, end) = {
             let mut state = self.state.lock();
             if state.purged >= Some(to) {
@@ -235,14 +239,14 @@ impl GroupLog {
     }
 
     /// Returns once the entry at `index` is written to the engine, which may be before it is synced.
-    pub(crate) async fn written(&self, index: u64) -> Result<(), WriterGone> {
+    pub(crate) async fn written(&self, index: u64) -> Result<(), LogWriterStopped> {
         let mut end = self.written_end.subscribe();
         if *end.borrow_and_update() > index {
             return Ok(());
         }
         tokio::select! {
-            reached = end.wait_for(|end| *end > index) => reached.map(|_| ()).map_err(|_| WriterGone),
-            () = self.queue.closed() => Err(WriterGone),
+            reached = end.wait_for(|end| *end > index) => reached.map(|_| ()).map_err(|_| LogWriterStopped),
+            () = self.queue.closed() => Err(LogWriterStopped),
         }
     }
 
@@ -259,7 +263,7 @@ impl GroupLog {
     }
 
     fn read_without_reporting_damage(&self, from: u64, to: u64, max_bytes: usize) -> Result<Vec<Entry>, EngineError> {
-        let mut read = ReadBuffer { entries: Vec::new(), bytes: 0, max_bytes };
+        let mut read = CollectedEntries { entries: Vec::new(), bytes: 0, max_bytes };
         let mut next = from;
         loop {
             let stored_to = {
@@ -277,7 +281,7 @@ impl GroupLog {
                     first => first.map_or(to, |first| first.min(to)),
                 }
             };
-            let found = self.read_stored(next, stored_to, &mut read)?;
+            let found = self.read_entries_from_engine(next, stored_to, &mut read)?;
             let state = self.state.lock();
             // A missing entry means that the store is damaged, unless the entry was truncated or purged while the lock
             // was released.
@@ -297,7 +301,7 @@ impl GroupLog {
     }
 
     /// Reads entries from the engine. Returns the index after the last entry read.
-    fn read_stored(&self, from: u64, to: u64, read: &mut ReadBuffer) -> Result<u64, EngineError> {
+    fn read_entries_from_engine(&self, from: u64, to: u64, read: &mut CollectedEntries) -> Result<u64, EngineError> {
         let mut next = from;
         for pair in self.engine.scan(Family::Log, keys::entries(self.group, from, to)) {
             let (key, value) = pair?;
@@ -338,7 +342,7 @@ impl GroupLog {
     /// concurrently.
     pub(crate) fn scrub(&self, max_bytes: usize) -> Result<bool, EngineError> {
         let Some(range) = self.state.lock().scrubbing.as_ref().map(ScrubProgress::rest) else { return Ok(false) };
-        let sizes = self.read_sizes(range.clone(), max_bytes);
+        let sizes = self.read_stored_entry_sizes(range.clone(), max_bytes);
         let sizes = self.engine.damage().reporting(sizes)?;
         let mut state = self.state.lock();
         let LogState { scrubbing: Some(scrubbing), milestones, .. } = &mut *state else { return Ok(false) };
@@ -350,7 +354,7 @@ impl GroupLog {
             return self.engine.damage().reporting(Err(missing));
         }
         if scrubbing.is_done() {
-            milestones.prepend(scrubbing.take_milestones());
+            milestones.prepend(scrubbing.take_measured_byte_offsets());
             state.scrubbing = None;
             return Ok(false);
         }
@@ -358,7 +362,7 @@ impl GroupLog {
     }
 
     /// Returns the sizes of the consecutive stored entries at the start of `range`.
-    fn read_sizes(&self, range: std::ops::Range<u64>, max_bytes: usize) -> Result<Vec<u64>, EngineError> {
+    fn read_stored_entry_sizes(&self, range: std::ops::Range<u64>, max_bytes: usize) -> Result<Vec<u64>, EngineError> {
         let mut sizes = Vec::new();
         let mut bytes = 0;
         for pair in self.engine.scan_once(Family::Log, keys::entries(self.group, range.start, range.end)) {
@@ -374,7 +378,7 @@ impl GroupLog {
     }
 
     /// Reads one apply batch, starting at `from`. Fails if that entry was already purged.
-    pub(crate) fn read_for_apply(&self, from: u64, to: u64) -> Result<Vec<Entry>, EngineError> {
+    pub(crate) fn read_next_apply_batch(&self, from: u64, to: u64) -> Result<Vec<Entry>, EngineError> {
         let batch_to = to.min(from.saturating_add(MAX_APPLY_ENTRIES as u64));
         let entries = self.read(from, batch_to, MAX_APPLY_BYTES)?;
         match entries.first() {
@@ -387,13 +391,13 @@ impl GroupLog {
 }
 
 /// The entries collected so far by one read.
-struct ReadBuffer {
+struct CollectedEntries {
     entries: Vec<Entry>,
     bytes: usize,
     max_bytes: usize,
 }
 
-impl ReadBuffer {
+impl CollectedEntries {
     fn is_full(&self) -> bool {
         self.bytes >= self.max_bytes
     }

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::group::Replica;
 use crate::node::Shared;
 use crate::peers::PeerFuture;
-use crate::snapshot::incoming::{PartOutcome, ReceivedPart, SnapshotTrailer, Transfer};
+use crate::snapshot::incoming::{ReceivedSnapshotPart, SnapshotPartOutcome, SnapshotTrailer, Transfer};
 use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
@@ -46,7 +46,7 @@ impl PeerHandler for Handler {
                 kind::APPEND => replica.answer_append(call.body).await,
                 kind::VOTE => replica.answer_vote(call.body).await,
                 kind::PRE_VOTE => replica.answer_pre_vote(call.body).await,
-                kind::TRANSFER => replica.answer_transfer(call.body).await,
+                kind::TRANSFER => replica.answer_leadership_transfer(call.body).await,
                 kind::SNAPSHOT_PART => replica.answer_snapshot_part(call).await,
                 unknown => Err(PeerError::Refused(format!("call of unknown kind {unknown}"))),
             }
@@ -83,7 +83,7 @@ impl Replica {
             self.answer_empty_append(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
-            self.wait_for_store_capacity(self.node.options.append_timeout).await?;
+            self.wait_while_store_is_overloaded(self.node.options.append_timeout).await?;
             self.raft.append_entries(request).await.map_err(stopped)?
         };
         // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
@@ -112,13 +112,13 @@ impl Replica {
         tokio::select! {
             biased;
             answer = &mut answer => answer.map_err(stopped),
-            () = self.wait_until_durable_under_leader(named) => Ok(AppendEntriesResponse::Success),
+            () = self.wait_until_log_is_synced_under_same_leader(named) => Ok(AppendEntriesResponse::Success),
         }
     }
 
     /// Returns once this replica follows the leader in `named.vote` and has synced its log up to `named.last_log_id`.
     /// Never returns if the replica follows a different leader.
-    async fn wait_until_durable_under_leader(&self, named: FlushPoint<Raft>) {
+    async fn wait_until_log_is_synced_under_same_leader(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
         // Ask openraft's core task whether this replica's vote equals the heartbeat's vote. The core task handles
         // requests in order, so it has processed the heartbeat before it runs this check. The send fails harmlessly if
@@ -140,7 +140,7 @@ impl Replica {
     /// Delays incoming entries and snapshot parts while the store is too far behind with flushes and compactions. The
     /// delay must come before the append, because an appended entry cannot be rejected any more. Heartbeats and votes
     /// are not delayed, so the leader stays in office. Returns `Busy` after waiting for half of `caller_timeout`.
-    async fn wait_for_store_capacity(&self, caller_timeout: Duration) -> Result<(), PeerError> {
+    async fn wait_while_store_is_overloaded(&self, caller_timeout: Duration) -> Result<(), PeerError> {
         let deadline = Instant::now() + caller_timeout / 2;
         while self.node.engine.pressure() >= 1.0 {
             if Instant::now() >= deadline {
@@ -163,8 +163,8 @@ impl Replica {
         Ok(encode(wire::vote_response_to_wire(&response)))
     }
 
-    async fn answer_transfer(&self, body: Bytes) -> Result<Bytes, PeerError> {
-        let request = wire::transfer_from_wire(decode(body)?)?;
+    async fn answer_leadership_transfer(&self, body: Bytes) -> Result<Bytes, PeerError> {
+        let request = wire::leadership_transfer_request_from_wire(decode(body)?)?;
         let response = self.raft.handle_transfer_leader(request).await.map_err(stopped)?;
         Ok(encode(wire::transfer_response_to_wire(&response)))
     }
@@ -178,22 +178,22 @@ impl Replica {
         }
         let transfer = Transfer { group: call.group, to: call.to, from: call.from, number: part.transfer };
         let end = part.end.map(snapshot_trailer_from_wire).transpose()?;
-        let part = ReceivedPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
+        let part = ReceivedSnapshotPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
-        self.wait_for_store_capacity(idle_limit).await?;
+        self.wait_while_store_is_overloaded(idle_limit).await?;
         let taken = self.node.incoming.lock().take(&self.node.engine, transfer, part, idle_limit);
         match taken {
-            PartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
-            PartOutcome::Busy => Err(PeerError::Busy),
-            PartOutcome::Failed(error) => {
+            SnapshotPartOutcome::Continue => Ok(snapshot_response(Outcome::Continue(proto::RaftSnapshotContinue {}))),
+            SnapshotPartOutcome::Busy => Err(PeerError::Busy),
+            SnapshotPartOutcome::Failed(error) => {
                 self.node.queue.fail(error.clone()).await;
                 Err(stopped(error))
             }
-            PartOutcome::Restart(reason) => {
+            SnapshotPartOutcome::Restart(reason) => {
                 tracing::warn!(group = call.group.0, from = call.from.0, reason, "aborted an incoming snapshot");
                 Ok(snapshot_response(Outcome::Restart(proto::RaftSnapshotRestart { reason: reason.into() })))
             }
-            PartOutcome::Complete(meta, snapshot) => {
+            SnapshotPartOutcome::Complete(meta, snapshot) => {
                 let installed = self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
                 let vote = installed.map_err(stopped)?.vote;
                 Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&vote))))

@@ -53,7 +53,7 @@ pub(crate) fn entries(group: GroupId, from: u64, to: u64) -> KeyRange {
 }
 
 /// All entries of a group.
-pub(crate) fn all_entries(group: GroupId) -> KeyRange {
+pub(crate) fn all_entries_key_range(group: GroupId) -> KeyRange {
     KeyRange { from: entry(group, 0), to: log_key(group, ENTRY + 1) }
 }
 
@@ -86,7 +86,7 @@ pub fn state(group: GroupId) -> KeyRange {
 }
 
 /// Returns the key range that local writes may change.
-pub(crate) fn local_state(group: GroupId) -> KeyRange {
+pub(crate) fn local_write_key_range(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low, LOCAL_CLASS], to: vec![high, low, LOCAL_CLASS + 1] }
 }
@@ -122,7 +122,7 @@ pub(crate) fn encode_entry(key: &[u8], entry: &Entry) -> Vec<u8> {
 }
 
 /// Returns the log index in an entry's key, or `None` if the key has the wrong length.
-pub(crate) fn index_of(key: &[u8]) -> Option<u64> {
+pub(crate) fn log_index_from_key(key: &[u8]) -> Option<u64> {
     let index = key.get(3..)?.try_into().ok()?;
     Some(u64::from_be_bytes(index))
 }
@@ -130,7 +130,7 @@ pub(crate) fn index_of(key: &[u8]) -> Option<u64> {
 pub(crate) fn decode_entry(key: &[u8], value: Bytes) -> Result<Entry, EngineError> {
     let foreign = || EngineError::Foreign(format!("log entry at key {key:02x?}"));
     let value = unseal(key, value)?;
-    let index = index_of(key).ok_or_else(foreign)?;
+    let index = log_index_from_key(key).ok_or_else(foreign)?;
     if value.len() < ENTRY_HEAD_BYTES {
         return Err(foreign());
     }
@@ -291,12 +291,12 @@ mod tests {
         assert_eq!(applied(GROUP), b"\0\x07\0a");
         assert_eq!(membership(GROUP), b"\0\x07\0m");
         assert_eq!(state(GROUP), KeyRange { from: b"\0\x07".to_vec(), to: b"\0\x07\xff".to_vec() });
-        assert_eq!(local_state(GROUP), KeyRange { from: b"\0\x07\x06".to_vec(), to: b"\0\x07\x07".to_vec() });
+        assert_eq!(local_write_key_range(GROUP), KeyRange { from: b"\0\x07\x06".to_vec(), to: b"\0\x07\x07".to_vec() });
     }
 
     #[test]
     fn key_range_of_log_entries_excludes_other_key_kinds_and_other_groups() {
-        let range = all_entries(GROUP);
+        let range = all_entries_key_range(GROUP);
         let holds = |key: Vec<u8>| range.from <= key && key < range.to;
         assert!(holds(entry(GROUP, 0)) && holds(entry(GROUP, u64::MAX)));
         assert!(!holds(vote(GROUP)) && !holds(purged(GROUP)) && !holds(committed(GROUP)));

@@ -34,12 +34,12 @@ mod types;
 mod wire;
 
 pub use group::{
-    BarrierError, Group, GroupStatus, InitializeError, LeaderTerm, Leadership, LocalWriteError, MembershipError,
-    ProposeError, Proposed, TransferError,
+    Group, GroupStatus, InitializeGroupError, LeaderTerm, Leadership, LeadershipTransferError, LocalWriteError,
+    MembershipError, ProposeError, Proposed, ReadBarrierError,
 };
 pub use keys::state as state_range;
 pub use log_writer::{LogSyncer, LogWriter, Step};
-pub use node::{OpenError, RaftNode};
+pub use node::{OpenReplicaError, RaftNode};
 pub use options::RaftOptions;
 pub use peers::{Lane, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport};
 pub use state_machine::{Committed, LOCAL_CLASS, Reply, StateMachine, StateMachineError};

@@ -17,22 +17,22 @@ const ENTRY_OVERHEAD_BYTES: usize = 96;
 
 /// Memory budget shared by all log caches of a node.
 #[derive(Debug)]
-pub(crate) struct CacheBudget {
+pub(crate) struct LogCacheBudget {
     limit_bytes: usize,
     used_bytes: AtomicUsize,
     caches: AtomicUsize,
 }
 
-impl CacheBudget {
+impl LogCacheBudget {
     pub(crate) fn new(limit_bytes: usize) -> Self {
-        CacheBudget { limit_bytes, used_bytes: AtomicUsize::new(0), caches: AtomicUsize::new(0) }
+        LogCacheBudget { limit_bytes, used_bytes: AtomicUsize::new(0), caches: AtomicUsize::new(0) }
     }
 
-    fn equal_share_bytes(&self) -> usize {
+    fn fair_share_bytes_per_group(&self) -> usize {
         self.limit_bytes / 2 / self.caches.load(Ordering::Relaxed).max(1)
     }
 
-    fn is_over_half_used(&self) -> bool {
+    fn is_over_half_of_budget_used(&self) -> bool {
         self.used_bytes.load(Ordering::Relaxed) > self.limit_bytes / 2
     }
 }
@@ -42,11 +42,11 @@ impl CacheBudget {
 pub(crate) struct LogCache {
     entries: VecDeque<Entry>,
     bytes: usize,
-    budget: Arc<CacheBudget>,
+    budget: Arc<LogCacheBudget>,
 }
 
 impl LogCache {
-    pub(crate) fn new(budget: Arc<CacheBudget>) -> Self {
+    pub(crate) fn new(budget: Arc<LogCacheBudget>) -> Self {
         budget.caches.fetch_add(1, Ordering::Relaxed);
         LogCache { entries: VecDeque::new(), bytes: 0, budget }
     }
@@ -97,9 +97,9 @@ impl LogCache {
 
     /// Evicts the oldest entries that are already written to the engine, if the node's cache budget is running low.
     pub(crate) fn shrink(&mut self, written_to: u64) {
-        let share = self.budget.equal_share_bytes();
+        let share = self.budget.fair_share_bytes_per_group();
         while self.bytes > share
-            && self.budget.is_over_half_used()
+            && self.budget.is_over_half_of_budget_used()
             && self.entries.front().is_some_and(|entry| entry.log_id.index < written_to)
         {
             let entry = self.entries.pop_front();
@@ -151,7 +151,7 @@ mod tests {
         found
     }
 
-    fn filled(budget: &Arc<CacheBudget>, entries: std::ops::Range<u64>) -> LogCache {
+    fn filled(budget: &Arc<LogCacheBudget>, entries: std::ops::Range<u64>) -> LogCache {
         let mut cache = LogCache::new(budget.clone());
         entries.for_each(|index| cache.push(entry(index)));
         cache
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn cache_returns_a_range_only_if_the_start_of_the_range_is_cached() {
-        let cache = filled(&Arc::new(CacheBudget::new(1 << 20)), 5..10);
+        let cache = filled(&Arc::new(LogCacheBudget::new(1 << 20)), 5..10);
         assert_eq!(indexes(&cache, 6, 9), [6, 7, 8]);
         assert_eq!(indexes(&cache, 8, 100), [8, 9]);
         assert!(indexes(&cache, 4, 9).is_empty());
@@ -168,19 +168,19 @@ mod tests {
 
     #[test]
     fn unwritten_entries_are_never_evicted() {
-        let budget = Arc::new(CacheBudget::new(4_000));
+        let budget = Arc::new(LogCacheBudget::new(4_000));
         let mut cache = filled(&budget, 0..20);
         cache.shrink(0);
         assert_eq!(cache.first(), Some(0));
         cache.shrink(7);
         assert_eq!(cache.first(), Some(7));
         cache.shrink(20);
-        assert!(cache.bytes <= budget.equal_share_bytes());
+        assert!(cache.bytes <= budget.fair_share_bytes_per_group());
     }
 
     #[test]
     fn pushing_after_an_index_gap_clears_the_cache() {
-        let mut cache = filled(&Arc::new(CacheBudget::new(1 << 20)), 0..3);
+        let mut cache = filled(&Arc::new(LogCacheBudget::new(1 << 20)), 0..3);
         cache.push(entry(9));
         assert_eq!(cache.first(), Some(9));
         assert_eq!(indexes(&cache, 9, 10), [9]);
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn dropped_cache_releases_its_whole_budget() {
-        let budget = Arc::new(CacheBudget::new(1 << 20));
+        let budget = Arc::new(LogCacheBudget::new(1 << 20));
         let mut cache = filled(&budget, 0..10);
         cache.truncate(6);
         cache.remove_entries_before(2);
@@ -200,11 +200,11 @@ mod tests {
 
     #[test]
     fn busy_group_may_use_cache_memory_that_idle_groups_do_not_use() {
-        let budget = Arc::new(CacheBudget::new(100_000));
+        let budget = Arc::new(LogCacheBudget::new(100_000));
         let quiet = filled(&budget, 0..3);
         let mut busy = filled(&budget, 0..200);
         busy.shrink(200);
-        assert!(busy.bytes > budget.equal_share_bytes(), "uses more than its share");
+        assert!(busy.bytes > budget.fair_share_bytes_per_group(), "uses more than its share");
         assert!(busy.bytes + quiet.bytes <= budget.limit_bytes / 2, "all together stay in the budget");
         assert_eq!(quiet.first(), Some(0));
     }

@@ -115,7 +115,7 @@ impl ScrubProgress {
         self.milestones.remove_entries_before(to);
     }
 
-    pub(crate) fn take_milestones(&mut self) -> Milestones {
+    pub(crate) fn take_measured_byte_offsets(&mut self) -> Milestones {
         std::mem::take(&mut self.milestones)
     }
 }
@@ -131,7 +131,7 @@ mod tests {
         assert!(!scrubbing.is_done());
         assert_eq!(scrubbing.add(8, &[10, 10], 30), None, "at its end");
         assert!(scrubbing.is_done());
-        assert_eq!(scrubbing.take_milestones().bytes(), 50);
+        assert_eq!(scrubbing.take_measured_byte_offsets().bytes(), 50);
     }
 
     #[test]

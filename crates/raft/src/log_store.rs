@@ -35,7 +35,7 @@ impl RaftLogStorage<Raft> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
-        self.0.note_committed(committed);
+        self.0.record_committed_log_id(committed);
         Ok(())
     }
 
@@ -102,7 +102,7 @@ impl RaftLogReader<Raft> for LogStore {
                 if next >= to {
                     return None;
                 }
-                match log.read_for_apply(next, to) {
+                match log.read_next_apply_batch(next, to) {
                     Ok(entries) => {
                         // If the read returned no entries, the log ends before `to`, so end the stream.
                         next = entries.last().map_or(to, |last| last.log_id.index + 1);

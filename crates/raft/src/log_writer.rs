@@ -86,7 +86,7 @@ pub(crate) enum Acknowledge {
 /// Error: the log writer has stopped, which happens only when the process is about to exit.
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("the log writer has stopped")]
-pub(crate) struct WriterGone;
+pub(crate) struct LogWriterStopped;
 
 pub(crate) fn log_writer(engine: Arc<dyn Engine>) -> (LogQueue, LogWriter, LogSyncer) {
     let (queue, requests) = mpsc::channel(MAX_QUEUED_LOG_WRITES);
@@ -208,8 +208,8 @@ impl Acknowledge {
 
 impl LogQueue {
     /// Queues a write; returns before it is written. Waits only while the queue is full.
-    pub(crate) async fn write(&self, write: LogWrite) -> Result<(), WriterGone> {
-        self.requests.send(Request::Write(write)).await.map_err(|_| WriterGone)
+    pub(crate) async fn write(&self, write: LogWrite) -> Result<(), LogWriterStopped> {
+        self.requests.send(Request::Write(write)).await.map_err(|_| LogWriterStopped)
     }
 
     /// Queues a write and waits until it is durable.
@@ -217,19 +217,19 @@ impl LogQueue {
         &self,
         batch: WriteBatch,
         log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
-    ) -> Result<(), WriterGone> {
+    ) -> Result<(), LogWriterStopped> {
         self.write_and_wait_for_sync(LogWrite { batch, log_end, acknowledge: None, is_vote: false }).await
     }
 
     /// Queues a vote and waits until it is durable.
-    pub(crate) async fn write_vote(&self, batch: WriteBatch) -> Result<(), WriterGone> {
+    pub(crate) async fn write_vote(&self, batch: WriteBatch) -> Result<(), LogWriterStopped> {
         self.write_and_wait_for_sync(LogWrite { batch, log_end: None, acknowledge: None, is_vote: true }).await
     }
 
-    async fn write_and_wait_for_sync(&self, write: LogWrite) -> Result<(), WriterGone> {
+    async fn write_and_wait_for_sync(&self, write: LogWrite) -> Result<(), LogWriterStopped> {
         let (acknowledge, durable) = oneshot::channel();
         self.write(LogWrite { acknowledge: Some(Acknowledge::Waiting(acknowledge)), ..write }).await?;
-        durable.await.map_err(|_| WriterGone)
+        durable.await.map_err(|_| LogWriterStopped)
     }
 
     /// Passes a store failure to the log writer, whose next step then returns `Step::Fatal`.

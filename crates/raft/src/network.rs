@@ -130,7 +130,7 @@ impl Peer {
         Ok(A::decode(answer).map_err(WireError::from)?)
     }
 
-    fn rpc_error(&self, action: RPCTypes, error: CallError) -> RPCError<Raft> {
+    fn to_openraft_rpc_error(&self, action: RPCTypes, error: CallError) -> RPCError<Raft> {
         match error {
             CallError::Peer(PeerError::Timeout(timeout)) => {
                 RPCError::Timeout(Timeout { action, id: self.from.0, target: self.to.0, timeout })
@@ -168,10 +168,10 @@ impl Peer {
             if part.sequence > 0 {
                 self.node.snapshot_pace.take(part.pairs.len()).await;
             }
-            let part = part_to_wire(part, vote, transfer, &meta);
+            let part = snapshot_part_to_wire(part, vote, transfer, &meta);
             let answer = self.call(Lane::Snapshot, kind::SNAPSHOT_PART, part, deadline).await;
-            let answer: proto::RaftSnapshotResponse =
-                answer.map_err(|error| StreamingError::from(self.rpc_error(RPCTypes::InstallSnapshot, error)))?;
+            let answer: proto::RaftSnapshotResponse = answer
+                .map_err(|error| StreamingError::from(self.to_openraft_rpc_error(RPCTypes::InstallSnapshot, error)))?;
             use proto::raft_snapshot_response::Outcome;
             match answer.outcome {
                 Some(Outcome::Continue(_)) => {}
@@ -186,7 +186,7 @@ impl Peer {
     }
 }
 
-fn part_to_wire(part: Part, vote: Vote, transfer: u64, meta: &SnapshotMeta) -> proto::RaftSnapshotPart {
+fn snapshot_part_to_wire(part: Part, vote: Vote, transfer: u64, meta: &SnapshotMeta) -> proto::RaftSnapshotPart {
     proto::RaftSnapshotPart {
         vote: Some(wire::vote_to_wire(&vote)),
         transfer,
@@ -220,7 +220,7 @@ impl RaftNetworkV2<Raft> for Peer {
         let answer = answer.and_then(|answer| Ok(wire::append_response_from_wire(answer)?));
         match (answer, self.appends) {
             (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(AppendEntriesResponse::Success),
-            (answer, _) => answer.map_err(|error| self.rpc_error(RPCTypes::AppendEntries, error)),
+            (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),
         }
     }
 
@@ -232,7 +232,7 @@ impl RaftNetworkV2<Raft> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Raft>> + OptionalSend + Unpin + 'static,
     {
-        let delay = self.node.options.commit_delay_of(self.log.group);
+        let delay = self.node.options.commit_delay_for_group(self.log.group);
         stream_append_sequential(self, commit_notice::delayed(requests, delay), option)
     }
 
@@ -276,10 +276,10 @@ impl RaftNetworkV2<Raft> for Peer {
         request: TransferLeaderRequest<Raft>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<Raft>, RPCError<Raft>> {
-        let body = wire::transfer_to_wire(&request);
+        let body = wire::leadership_transfer_request_to_wire(&request);
         let answer = self.call(Lane::Control, kind::TRANSFER, body, option.hard_ttl()).await;
         let answer = answer.and_then(|answer| Ok(wire::transfer_response_from_wire(&request, answer)?));
-        answer.map_err(|error| self.rpc_error(RPCTypes::TransferLeader, error))
+        answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::TransferLeader, error))
     }
 }
 
@@ -293,15 +293,15 @@ impl Peer {
         let body = wire::vote_request_to_wire(&request);
         let answer = self.call(Lane::Control, kind, body, option.hard_ttl()).await;
         let answer = answer.and_then(|answer| Ok(wire::vote_response_from_wire(answer)?));
-        answer.map_err(|error| self.rpc_error(RPCTypes::Vote, error))
+        answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::Vote, error))
     }
 }
 
 /// Numbers a node's snapshot transfers, so that a receiver can distinguish them.
 #[derive(Debug, Default)]
-pub(crate) struct SnapshotTransferIds(AtomicU64);
+pub(crate) struct SnapshotTransferIdGenerator(AtomicU64);
 
-impl SnapshotTransferIds {
+impl SnapshotTransferIdGenerator {
     pub(crate) fn next(&self) -> u64 {
         self.0.fetch_add(1, Ordering::Relaxed)
     }

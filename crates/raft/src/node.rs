@@ -18,11 +18,11 @@ use crate::group::{Keeper, LastLeaderContact, Replica, Running};
 use crate::group_log::GroupLog;
 use crate::handler::Handler;
 use crate::limits::{MAX_CONCURRENT_APPENDS, MAX_SNAPSHOT_SENDS};
-use crate::log_cache::CacheBudget;
+use crate::log_cache::LogCacheBudget;
 use crate::log_scrub::LogScrub;
 use crate::log_store::LogStore;
 use crate::log_writer::{LogQueue, log_writer};
-use crate::network::{Peers, SnapshotTransferIds};
+use crate::network::{Peers, SnapshotTransferIdGenerator};
 use crate::pace::RateLimiter;
 use crate::snapshot::incoming::Incoming;
 use crate::types::Raft;
@@ -30,7 +30,7 @@ use crate::{Group, Leadership, LogSyncer, LogWriter, PeerHandler, PeerTransport,
 
 /// Error from opening a replica.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenError {
+pub enum OpenReplicaError {
     /// This node already has a replica of the group that is open or still shutting down.
     #[error("the group is open already")]
     AlreadyOpen,
@@ -57,13 +57,13 @@ pub(crate) struct Shared {
     pub(crate) snapshot_sends: Semaphore,
     pub(crate) incoming: Mutex<Incoming>,
     pub(crate) snapshot_pace: RateLimiter,
-    transfers: SnapshotTransferIds,
+    transfers: SnapshotTransferIdGenerator,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) queue: LogQueue,
     /// Semaphore with one permit. A group holds the permit while it verifies its log after startup, so that groups
     /// verify their logs one at a time.
     scrub_turn: Arc<Semaphore>,
-    cache: Arc<CacheBudget>,
+    cache: Arc<LogCacheBudget>,
     /// This node's replicas by group. The value is `None` while a group is being opened.
     groups: RwLock<HashMap<GroupId, Option<Arc<Replica>>>>,
 }
@@ -83,11 +83,11 @@ impl RaftNode {
             snapshot_sends: Semaphore::new(MAX_SNAPSHOT_SENDS),
             incoming: Mutex::default(),
             snapshot_pace: RateLimiter::new(options.snapshot_bytes_per_second),
-            transfers: SnapshotTransferIds::default(),
+            transfers: SnapshotTransferIdGenerator::default(),
             engine,
             queue,
             scrub_turn: Arc::new(Semaphore::new(1)),
-            cache: Arc::new(CacheBudget::new(options.log_cache_bytes)),
+            cache: Arc::new(LogCacheBudget::new(options.log_cache_bytes)),
             groups: RwLock::default(),
             options,
         };
@@ -107,20 +107,20 @@ impl RaftNode {
         group: GroupId,
         replica: ReplicaId,
         machine: Box<dyn StateMachine>,
-    ) -> Result<Group, OpenError> {
+    ) -> Result<Group, OpenReplicaError> {
         let place = GroupReservation::take(&self.shared, group)?;
         let shared = &self.shared;
         if let Some(reason) = shared.engine.damage().reported() {
             return Err(EngineError::Damaged(reason.to_owned()).into());
         }
-        let config = shared.options.openraft(group).map_err(|error| OpenError::Options(error.to_string()))?;
+        let config = shared.options.openraft(group).map_err(|error| OpenReplicaError::Options(error.to_string()))?;
         let log = GroupLog::open(group, shared.engine.clone(), shared.queue.clone(), &shared.cache)?;
         let lane = StateWriteLock::new(group, shared.engine.clone(), shared.queue.clone());
         let opened = Applier::open(group, &shared.options, shared.engine.clone(), log.clone(), lane.clone(), machine)?;
         let Opened { applier, progress, gone } = opened;
         let peers = Peers { node: shared.clone(), log: log.clone(), replica };
         let raft = openraft::Raft::build(replica.0, Arc::new(config), peers, LogStore(log.clone()), applier).await;
-        let raft = raft.map_err(|fatal: Fatal<Raft>| OpenError::Start(fatal.to_string()))?;
+        let raft = raft.map_err(|fatal: Fatal<Raft>| OpenReplicaError::Start(fatal.to_string()))?;
 
         let (leadership, watched_leadership) = watch::channel(Leadership::Follower { term: 0, leader: None });
         let (leading, watched_leading) = watch::channel(None);
@@ -193,9 +193,9 @@ struct GroupReservation<'a> {
 }
 
 impl<'a> GroupReservation<'a> {
-    fn take(shared: &'a Shared, group: GroupId) -> Result<Self, OpenError> {
+    fn take(shared: &'a Shared, group: GroupId) -> Result<Self, OpenReplicaError> {
         match shared.groups.write().entry(group) {
-            Entry::Occupied(_) => Err(OpenError::AlreadyOpen),
+            Entry::Occupied(_) => Err(OpenReplicaError::AlreadyOpen),
             Entry::Vacant(place) => {
                 place.insert(None);
                 Ok(GroupReservation { shared, group, filled: false })

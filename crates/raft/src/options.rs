@@ -118,7 +118,7 @@ impl RaftOptions {
 }
 
 impl RaftOptions {
-    pub(crate) fn commit_delay_of(&self, group: GroupId) -> Duration {
+    pub(crate) fn commit_delay_for_group(&self, group: GroupId) -> Duration {
         if group == GroupId::META { META_COMMIT_DELAY } else { self.commit_delay }
     }
 

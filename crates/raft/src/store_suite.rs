@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::apply::Applier;
 use crate::apply_lane::StateWriteLock;
 use crate::group_log::GroupLog;
-use crate::log_cache::CacheBudget;
+use crate::log_cache::LogCacheBudget;
 use crate::log_store::LogStore;
 use crate::log_writer::{Step, log_writer};
 use crate::types::Raft;
@@ -57,7 +57,7 @@ impl StoreBuilder<Raft, LogStore, Applier, Stepping> for Builder {
             tokio::spawn(async move { while let Step::Done = writer.step().await {} }),
             tokio::spawn(async move { while let Step::Done = syncer.step().await {} }),
         ]);
-        let budget = Arc::new(CacheBudget::new(self.log_cache_bytes));
+        let budget = Arc::new(LogCacheBudget::new(self.log_cache_bytes));
         let log = GroupLog::open(GROUP, engine.clone(), queue, &budget).expect("an empty engine");
         let unbound = GroupLog::open(GROUP, engine.clone(), log.queue.clone(), &budget).expect("an empty engine");
         unbound.treat_all_entries_as_written();

@@ -40,9 +40,9 @@ impl StoredLog {
         let key = keys::vote(group);
         let vote = engine.get(Family::Log, &key)?.map(|value| keys::decode_vote(&key, value)).transpose()?;
         let forgotten = usize::from(planted(Bug::DropLastEntry));
-        let newest = engine.scan_back(Family::Log, keys::all_entries(group)).nth(forgotten).transpose()?;
+        let newest = engine.scan_back(Family::Log, keys::all_entries_key_range(group)).nth(forgotten).transpose()?;
         let newest = newest.map(|(key, value)| keys::decode_entry(&key, value)).transpose()?;
-        let oldest = engine.scan(Family::Log, keys::all_entries(group)).next().transpose()?;
+        let oldest = engine.scan(Family::Log, keys::all_entries_key_range(group)).next().transpose()?;
         let oldest = oldest.map(|(key, value)| keys::decode_entry(&key, value)).transpose()?;
         let stored = StoredLog { vote, committed, purged, last: newest.map(|entry| entry.log_id).or(purged) };
         let applied = snapshot::read_snapshot_meta(engine, group)?.last_log_id;
@@ -84,7 +84,7 @@ pub fn stored_entries(
 ) -> Result<Vec<(u64, Bytes)>, EngineError> {
     let pairs = engine.scan(Family::Log, keys::entries(group, indexes.start, indexes.end));
     let foreign = || EngineError::Foreign("a key of the log has another form".into());
-    let entry = |(key, value): (Bytes, Bytes)| Ok((keys::index_of(&key).ok_or_else(foreign)?, value));
+    let entry = |(key, value): (Bytes, Bytes)| Ok((keys::log_index_from_key(&key).ok_or_else(foreign)?, value));
     pairs.map(|pair| pair.and_then(entry)).collect()
 }
 

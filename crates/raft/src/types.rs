@@ -79,7 +79,7 @@ impl Payload {
     }
 
     /// Notifies the proposer, if any, that the payload is in the log.
-    pub(crate) fn note_appended(&self) {
+    pub(crate) fn notify_proposer_of_append(&self) {
         if let Some(appended) = &self.appended {
             appended.notify_one();
         }

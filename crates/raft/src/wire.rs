@@ -216,7 +216,7 @@ pub(crate) fn vote_response_from_wire(response: proto::RaftVoteResponse) -> Resu
     Ok(VoteResponse::new(vote_from_wire(response.vote)?, last, response.granted))
 }
 
-pub(crate) fn transfer_to_wire(request: &TransferLeaderRequest<Raft>) -> proto::RaftTransferRequest {
+pub(crate) fn leadership_transfer_request_to_wire(request: &TransferLeaderRequest<Raft>) -> proto::RaftTransferRequest {
     proto::RaftTransferRequest {
         from_leader: Some(vote_to_wire(request.from_leader())),
         to_replica: *request.to_node_id(),
@@ -224,7 +224,7 @@ pub(crate) fn transfer_to_wire(request: &TransferLeaderRequest<Raft>) -> proto::
     }
 }
 
-pub(crate) fn transfer_from_wire(
+pub(crate) fn leadership_transfer_request_from_wire(
     request: proto::RaftTransferRequest,
 ) -> Result<TransferLeaderRequest<Raft>, WireError> {
     let last = request.last.map(log_id_from_wire).transpose()?;

@@ -6,7 +6,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::wire::Malformed;
 use conclave_proto::{time, v1};
 use conclave_room::read::{ItemStatus, ItemView};
-use conclave_room::{DeadLetter, DeadReason, DeliveredItem, Failure, FailureKind, ItemOptions, NotBefore};
+use conclave_room::{DeadLetter, DeadLetterReason, DeliveredItem, Failure, FailureKind, ItemOptions, NotBefore};
 use conclave_types::Timestamp;
 use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_BYTES, MAX_PRIORITY};
 use prost::Message;
@@ -36,7 +36,7 @@ pub fn item_options(
         (None | Some(0), None) => NotBefore::Now,
         (Some(ms), None) => NotBefore::After(ms),
         (None, Some(at)) => {
-            let at = time::timestamp_of(at).filter(|at| at.since_ms(now()) <= MAX_ITEM_TIME_MS);
+            let at = time::timestamp_from_protobuf(at).filter(|at| at.since_ms(now()) <= MAX_ITEM_TIME_MS);
             NotBefore::At(
                 at.ok_or_else(|| invalid("deliver_time", "must be a moment of the next 366 days, or a past one"))?,
             )
@@ -107,8 +107,8 @@ pub fn queue_item(view: ItemView) -> Result<v1::QueueItem, Malformed> {
 
 fn dead_letter(dead: DeadLetter) -> Result<v1::DeadLetter, Malformed> {
     let reason = match dead.reason {
-        DeadReason::TooManyAttempts => v1::dead_letter::Reason::TooManyAttempts,
-        DeadReason::Rejected => v1::dead_letter::Reason::Rejected,
+        DeadLetterReason::TooManyAttempts => v1::dead_letter::Reason::TooManyAttempts,
+        DeadLetterReason::Rejected => v1::dead_letter::Reason::Rejected,
     };
     let failure = |failure: Failure| {
         let kind = match failure.kind {

@@ -56,7 +56,7 @@ pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
     /// Bytes reserved for the schema number, the time stamp, and the names (such as the queue name) in the first
     /// command.
     const FIRST_BYTES: usize = 256;
-    let expected = commands.iter().map(encode::expected_bytes).sum::<usize>();
+    let expected = commands.iter().map(encode::estimate_encoded_command_bytes).sum::<usize>();
     let mut out = Vec::with_capacity(FIRST_BYTES + expected);
     encode::batch(&mut out, stamp.into(), commands);
     out.into()

@@ -32,22 +32,27 @@ pub fn refused(refusal: Refusal) -> ApiError {
             (ErrorReason::VersionLimit, "the document has as many versions, or bytes of them, as it may: delete some")
         }
         Refusal::NeedSync => return ApiError::need_sync(),
-        Refusal::EntryDiffers { revision: Revision(0) } => return condition_failed("the entry is absent", Revision(0)),
+        Refusal::EntryDiffers { revision: Revision(0) } => {
+            return write_condition_failed_error("the entry is absent", Revision(0));
+        }
         Refusal::EntryDiffers { revision } => {
-            return condition_failed(&format!("the entry exists and has revision {revision}"), revision);
+            return write_condition_failed_error(&format!("the entry exists and has revision {revision}"), revision);
         }
         Refusal::PrefixChanged { revision: Revision(0) } => {
-            return condition_failed("an entry under the prefix may have just expired", Revision(0));
+            return write_condition_failed_error("an entry under the prefix may have just expired", Revision(0));
         }
         Refusal::PrefixChanged { revision } => {
-            return condition_failed(&format!("an entry under the prefix changed at revision {revision}"), revision);
+            return write_condition_failed_error(
+                &format!("an entry under the prefix changed at revision {revision}"),
+                revision,
+            );
         }
         Refusal::RevisionTooOld { kept_after } => return ApiError::revision_too_old(SINCE_FIELD, kept_after.0),
         Refusal::RevisionAhead { revision } => {
             return ApiError::field_invalid(SINCE_FIELD, &format!("must not be above the room's revision {revision}"));
         }
-        Refusal::TooManyEntries { limit } => return state_full("max_entries", limit),
-        Refusal::StateTooLarge { limit } => return state_full("max_bytes", limit),
+        Refusal::TooManyEntries { limit } => return key_value_state_full_error("max_entries", limit),
+        Refusal::StateTooLarge { limit } => return key_value_state_full_error("max_bytes", limit),
         Refusal::NotAnInteger => {
             let message = "the entry's value is not a decimal 64-bit integer: put a value such as 0, or delete it";
             return ApiError::new(ErrorReason::NotAnInteger, message).with("field", "name");
@@ -71,12 +76,12 @@ pub fn refused(refusal: Refusal) -> ApiError {
     ApiError::new(reason, message)
 }
 
-fn condition_failed(found: &str, revision: Revision) -> ApiError {
+fn write_condition_failed_error(found: &str, revision: Revision) -> ApiError {
     let error = ApiError::new(ErrorReason::ConditionFailed, format!("the condition does not hold: {found}"));
     error.with("field", "condition").with("revision", revision)
 }
 
-fn state_full(field: &str, limit: u64) -> ApiError {
+fn key_value_state_full_error(field: &str, limit: u64) -> ApiError {
     let message = format!("the room's state would exceed its {field} of {limit}: delete entries, or raise the limit");
     ApiError::new(ErrorReason::StateFull, message).with("field", field).with("limit", limit)
 }

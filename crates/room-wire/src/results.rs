@@ -6,7 +6,7 @@ use conclave_proto::v1::cancel_items_response::Result as CancelledResult;
 use conclave_room::{CancelResult, DeliveryResult};
 use conclave_types::Revision;
 
-pub fn delivery_results(results: Vec<DeliveryResult>) -> Vec<i32> {
+pub fn delivery_results_to_api(results: Vec<DeliveryResult>) -> Vec<i32> {
     let result = |result| match result {
         DeliveryResult::Done => AckResult::Acked,
         DeliveryResult::AlreadyDone => AckResult::AlreadyAcked,
@@ -15,7 +15,7 @@ pub fn delivery_results(results: Vec<DeliveryResult>) -> Vec<i32> {
     results.into_iter().map(|each| result(each).into()).collect()
 }
 
-pub fn cancel_results(results: Vec<CancelResult>) -> Vec<i32> {
+pub fn cancel_results_to_api(results: Vec<CancelResult>) -> Vec<i32> {
     let result = |result| match result {
         CancelResult::Cancelled => CancelledResult::Cancelled,
         CancelResult::Gone => CancelledResult::Gone,

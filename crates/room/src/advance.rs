@@ -11,9 +11,9 @@ use std::collections::btree_map::Entry;
 
 use conclave_types::{Revision, RoomUid, Timestamp};
 
-use crate::document::delete::delete_clocks_and_versions_step;
+use crate::document::delete::delete_batch_of_clocks_and_versions;
 use crate::document::former;
-use crate::entry::expire::remove_expired;
+use crate::entry::expire::remove_expired_entries;
 use crate::keys::Due;
 use crate::message::trim::trim;
 use crate::queue::expire as queue;
@@ -49,7 +49,7 @@ impl Budget {
     }
 
     /// Charges one record and the given item size to the budget.
-    pub fn spend_item(&mut self, bytes: usize) {
+    pub fn charge_one_item(&mut self, bytes: usize) {
         self.spend(1);
         self.bytes = self.bytes.saturating_sub(bytes);
     }
@@ -94,7 +94,7 @@ struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
     /// Returns the revision that this `Advance` uses for changes to the room. Does not allocate the revision: after
-    /// making a change, call [`Self::allocate_revision_once`].
+    /// making a change, call [`Self::allocate_room_revision_if_needed`].
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),
@@ -102,7 +102,7 @@ impl Revisions {
         }
     }
 
-    fn allocate_revision_once(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
+    fn allocate_room_revision_if_needed(&mut self, state: &mut State<'_>, room: RoomUid) -> Result<(), TableError> {
         if let Entry::Vacant(unused) = self.0.entry(room) {
             unused.insert(state.next_revision(room)?);
         }
@@ -142,7 +142,7 @@ fn handle(
             budget.spend(1);
             let revision = revisions.of(state, room)?;
             if queue::fire(state, timer, deadline, room, number, budget, revision)? {
-                revisions.allocate_revision_once(state, room)?;
+                revisions.allocate_room_revision_if_needed(state, room)?;
             }
             Ok(())
         }
@@ -151,7 +151,7 @@ fn handle(
             session::expire(state, deadline, room, id, budget)
         }
         Due::Trim(room) => trim(state, deadline, room, budget),
-        Due::Entries(room) => remove_expired(state, deadline, room, budget),
-        Due::Dropped(room, document) => delete_clocks_and_versions_step(state, deadline, room, document, budget),
+        Due::Entries(room) => remove_expired_entries(state, deadline, room, budget),
+        Due::Dropped(room, document) => delete_batch_of_clocks_and_versions(state, deadline, room, document, budget),
     }
 }

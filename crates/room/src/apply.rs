@@ -79,15 +79,15 @@ pub fn apply(
 /// propose an `Advance` command at that time. An `Advance` that is applied before the deadline does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
-    let from = keys.due_from(ShardHeader::load(reads, &keys)?.due_from);
+    let from = keys.first_timer_key_at(ShardHeader::load(reads, &keys)?.due_from);
     let head = reads.scan(&from, &keys.timer_index_end_key()).next().transpose()?;
     head.map(|(key, _)| keys.parse_timer_key(&key).map(|(deadline, _)| deadline)).transpose()
 }
 
 /// True if the writes add or remove a timer, so the result of [`next_due`] may have changed.
-pub fn writes_change_timers(group: GroupId, writes: &Writes) -> bool {
+pub fn writes_add_or_remove_timers(group: GroupId, writes: &Writes) -> bool {
     let keys = Keys::new(group);
-    let (from, end) = (keys.due_from(Timestamp(0)), keys.timer_index_end_key());
+    let (from, end) = (keys.first_timer_key_at(Timestamp(0)), keys.timer_index_end_key());
     let first = writes.partition_point(|(key, _)| *key < from);
     writes.get(first).is_some_and(|(key, _)| *key < end)
 }
@@ -105,11 +105,11 @@ fn apply_commands(
                 sends.take(state, next, outcomes)?;
             }
             sends.end(state)?;
-        } else if matches!(command.operation, Operation::SendRun(_)) {
-            // Split the combined queue sends (`SendRun`) into separate commands, and apply them one by one. The faster
+        } else if matches!(command.operation, Operation::MergedSends(_)) {
+            // Split the combined queue sends (`MergedSends`) into separate commands, and apply them one by one. The faster
             // way of applying sends together is not possible here: the session has no stored record yet, or a send may
             // be refused.
-            apply_commands(state, command.into_frames(), outcomes)?;
+            apply_commands(state, command.split_into_single_sends(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);
         }

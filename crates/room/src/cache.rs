@@ -104,13 +104,13 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
     }
 
     /// Returns the cached record with this key, or else the closest cached record with a lower key.
-    pub fn cached_at_or_before_key(&self, key: &K) -> Option<(&K, &V)> {
+    pub fn last_cached_record_at_or_before(&self, key: &K) -> Option<(&K, &V)> {
         let (key, slot) = self.slots.range(..=key).next_back()?;
         Some((key, slot.value.as_ref()?))
     }
 
     /// Returns the keys of the cached records in a range.
-    pub fn keys_in(&self, range: impl RangeBounds<K>) -> impl Iterator<Item = &K> {
+    pub fn cached_keys_in_range(&self, range: impl RangeBounds<K>) -> impl Iterator<Item = &K> {
         self.slots.range(range).filter(|(_, slot)| slot.value.is_some()).map(|(key, _)| key)
     }
 

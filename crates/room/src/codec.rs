@@ -21,7 +21,7 @@ pub(crate) fn damaged(what: &str, why: &str) -> TableError {
 }
 
 /// Returns the size of a value encoded as a varint.
-pub(crate) fn varint_bytes(value: u64) -> usize {
+pub(crate) fn encoded_varint_len(value: u64) -> usize {
     (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
 }
 

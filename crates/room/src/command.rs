@@ -10,7 +10,7 @@ use conclave_types::{
 };
 
 use crate::Operation;
-use crate::operation::{SendItems, SendRun};
+use crate::operation::{MergedSends, SendItems};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Command {
@@ -19,11 +19,11 @@ pub struct Command {
 }
 
 impl Command {
-    /// Returns the number of outcomes that applying the command produces. A `SendRun` combines several queue sends and
+    /// Returns the number of outcomes that applying the command produces. A `MergedSends` combines several queue sends and
     /// has one outcome per send. Every other command has one outcome.
     pub fn outcomes(&self) -> usize {
         match &self.operation {
-            Operation::SendRun(SendRun { items, .. }) => items.len(),
+            Operation::MergedSends(MergedSends { items, .. }) => items.len(),
             _ => 1,
         }
     }
@@ -34,7 +34,7 @@ impl Command {
         let (Origin::Session(frame), Origin::Session(next_frame)) = (&mut self.origin, &next.origin) else {
             return Some(next);
         };
-        let follows = frame.sequence.0.checked_add(self.operation.single_item_send_count() as u64) == Some(next_frame.sequence.0)
+        let follows = frame.sequence.0.checked_add(self.operation.mergeable_send_count() as u64) == Some(next_frame.sequence.0)
             // `acknowledged` is the sequence number up to which the client has received replies. The merged command
             // keeps only the last frame's `acknowledged`. That number must be below the first frame's sequence number,
             // or the merged command would acknowledge one of its own replies.
@@ -49,19 +49,23 @@ impl Command {
         frame.acknowledged = next_frame.acknowledged;
         if let Operation::SendItems(SendItems { room, queue, create, sender, items, .. }) = &mut self.operation {
             let (room, queue, create, sender) = (*room, queue.clone(), *create, sender.clone());
-            self.operation = Operation::SendRun(SendRun { room, queue, create, sender, items: std::mem::take(items) });
+            self.operation =
+                Operation::MergedSends(MergedSends { room, queue, create, sender, items: std::mem::take(items) });
         }
-        if let (Operation::SendRun(SendRun { items, .. }), Operation::SendItems(SendItems { items: sent, .. })) =
-            (&mut self.operation, next.operation)
+        if let (
+            Operation::MergedSends(MergedSends { items, .. }),
+            Operation::SendItems(SendItems { items: sent, .. }),
+        ) = (&mut self.operation, next.operation)
         {
             items.extend(sent);
         }
         None
     }
 
-    /// Splits a command that combines several queue sends (`SendRun`) into one command per send.
-    pub fn into_frames(self) -> Vec<Command> {
-        let Command { origin, operation: Operation::SendRun(SendRun { room, queue, create, sender, items }) } = self
+    /// Splits a command that combines several queue sends (`MergedSends`) into one command per send.
+    pub fn split_into_single_sends(self) -> Vec<Command> {
+        let Command { origin, operation: Operation::MergedSends(MergedSends { room, queue, create, sender, items }) } =
+            self
         else {
             return vec![self];
         };
@@ -126,12 +130,12 @@ pub struct SessionFrame {
 impl Operation {
     /// Returns the number of queue sends in this operation. Returns 0 unless every send has exactly one item and no
     /// options.
-    fn single_item_send_count(&self) -> usize {
+    fn mergeable_send_count(&self) -> usize {
         match self {
             Operation::SendItems(SendItems { items, options, .. }) => {
                 usize::from(items.len() == 1 && options.is_empty())
             }
-            Operation::SendRun(SendRun { items, .. }) => items.len(),
+            Operation::MergedSends(MergedSends { items, .. }) => items.len(),
             _ => 0,
         }
     }
@@ -141,14 +145,14 @@ impl Operation {
     fn can_merge_send(&self, next: &Operation) -> bool {
         let (
             Operation::SendItems(SendItems { room, queue, create, sender, .. })
-            | Operation::SendRun(SendRun { room, queue, create, sender, .. }),
+            | Operation::MergedSends(MergedSends { room, queue, create, sender, .. }),
             Operation::SendItems(SendItems { room: in_room, queue: to, create: made, sender: by, .. }),
         ) = (self, next)
         else {
             return false;
         };
-        self.single_item_send_count() > 0
-            && next.single_item_send_count() == 1
+        self.mergeable_send_count() > 0
+            && next.mergeable_send_count() == 1
             && (room, queue, create, sender) == (in_room, to, made, by)
     }
 }
@@ -207,7 +211,7 @@ pub enum NotBefore {
 
 /// Lifecycle event of a consumer's delivery stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StreamEvent {
+pub enum ConsumerStreamEvent {
     /// A client started a stream under the consumer's name. If an earlier client with that name has disconnected, its
     /// unacknowledged deliveries now count as failed.
     Started,

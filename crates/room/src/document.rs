@@ -33,7 +33,7 @@ use crate::{Refusal, TableError};
 use changes::PathChange;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct DocumentHeader {
+pub(crate) struct DocumentMetadata {
     pub path: DocumentPath,
     pub create_time: Timestamp,
     pub update_time: Timestamp,
@@ -45,7 +45,7 @@ pub(crate) struct DocumentHeader {
     pub bytes: u64,
 }
 
-impl Record for DocumentHeader {
+impl Record for DocumentMetadata {
     const NAME: &'static str = "document header";
 
     fn write(&self, writer: &mut Writer) {
@@ -59,7 +59,7 @@ impl Record for DocumentHeader {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(DocumentHeader {
+        Ok(DocumentMetadata {
             path: reader.document_path()?,
             create_time: reader.time()?,
             update_time: reader.time()?,
@@ -86,9 +86,9 @@ impl Record for DocumentNumber {
 
 /// The Yjs clock up to which a document contains the updates of one Yjs client id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DocumentClock(pub u64);
+pub(crate) struct YjsClientClock(pub u64);
 
-impl Record for DocumentClock {
+impl Record for YjsClientClock {
     const NAME: &'static str = "document clock";
 
     fn write(&self, writer: &mut Writer) {
@@ -96,7 +96,7 @@ impl Record for DocumentClock {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        reader.varint().map(DocumentClock)
+        reader.varint().map(YjsClientClock)
     }
 }
 
@@ -104,7 +104,7 @@ impl Record for DocumentClock {
 pub(crate) struct Document {
     pub room: RoomUid,
     pub number: DocumentNumber,
-    pub header: DocumentHeader,
+    pub header: DocumentMetadata,
     /// True if the current command creates the document.
     pub is_new: bool,
 }
@@ -120,7 +120,11 @@ impl Document {
     }
 
     /// Loads the document at a path, or prepares a new document if the path is unused.
-    pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, path: &DocumentPath) -> Result<Document, ApplyError> {
+    pub fn find_or_prepare_new(
+        state: &mut State<'_>,
+        room: RoomUid,
+        path: &DocumentPath,
+    ) -> Result<Document, ApplyError> {
         match Document::find(state, room, path) {
             Err(ApplyError::Refused(Refusal::DocumentNotFound)) => {}
             found => return found,
@@ -130,7 +134,7 @@ impl Document {
             return Err(Refusal::DocumentLimit.into());
         }
         let (number, now) = (DocumentNumber(header.documents + 1), state.clock());
-        let header = DocumentHeader {
+        let header = DocumentMetadata {
             path: path.clone(),
             create_time: now,
             update_time: now,
@@ -169,7 +173,7 @@ mod tests {
 
     #[test]
     fn encoding_of_document_records_is_stable() {
-        let header = DocumentHeader {
+        let header = DocumentMetadata {
             path: "a/b".parse().unwrap(),
             create_time: Timestamp(1),
             update_time: Timestamp(2),
@@ -179,9 +183,9 @@ mod tests {
             bytes: 130,
         };
         assert_eq!(&header.encode()[..], b"\x01\x03a/b\x01\x02\x03\x04\x05\x82\x01");
-        assert_eq!(DocumentHeader::decode(header.encode()), Ok(header));
+        assert_eq!(DocumentMetadata::decode(header.encode()), Ok(header));
         assert_eq!(&DocumentNumber(5).encode()[..], [1, 5]);
-        assert_eq!(&DocumentClock(300).encode()[..], [1, 0xac, 2]);
-        assert_eq!(DocumentClock::decode(DocumentClock(300).encode()), Ok(DocumentClock(300)));
+        assert_eq!(&YjsClientClock(300).encode()[..], [1, 0xac, 2]);
+        assert_eq!(YjsClientClock::decode(YjsClientClock(300).encode()), Ok(YjsClientClock(300)));
     }
 }

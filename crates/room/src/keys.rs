@@ -94,20 +94,20 @@ pub(crate) enum Tag {
     Labels = 0x01,
     Session = 0x10,
     StoredOutcomes = 0x14,
-    DocumentHeader = 0x20,
+    DocumentMetadata = 0x20,
     DocumentVersion = 0x21,
-    DocumentClock = 0x23,
+    YjsClientClock = 0x23,
     DocumentDirectory = 0x25,
     DocumentChange = 0x26,
-    DocumentChanges = 0x27,
-    DroppedDocument = 0x28,
+    PathChangeSummary = 0x27,
+    DeletedDocumentMarker = 0x28,
     QueueHeader = 0x30,
     Item = 0x31,
     Ready = 0x32,
     DelayedUntil = 0x33,
-    InFlight = 0x34,
+    InFlightRecord = 0x34,
     Delayed = 0x35,
-    SentMessage = 0x36,
+    MessageIdRecord = 0x36,
     ForgetMessage = 0x37,
     Expiry = 0x38,
     Grouped = 0x39,
@@ -117,7 +117,7 @@ pub(crate) enum Tag {
     Consumer = 0x3d,
     Pack = 0x3e,
     Bodies = 0x3f,
-    MessageLog = 0x40,
+    MessageLogSummary = 0x40,
     Message = 0x41,
     StateHeader = 0x50,
     Entry = 0x51,
@@ -175,7 +175,7 @@ impl Keys {
         self.class(CLASS_DIRECTORY + 1, 0)
     }
 
-    pub fn parse_directory(&self, key: &[u8]) -> Result<(Slot, ProjectId, RoomName), TableError> {
+    pub fn parse_room_directory_key(&self, key: &[u8]) -> Result<(Slot, ProjectId, RoomName), TableError> {
         let broken = || damaged("room directory", "key");
         let mut rest = self.strip(key, CLASS_DIRECTORY).ok_or_else(broken)?;
         let slot = Slot(u16::from_be_bytes(take(&mut rest).ok_or_else(broken)?));
@@ -216,7 +216,7 @@ impl Keys {
 
     /// Returns the key of the record that holds the outcomes of a session's commands in one log entry, kept to answer
     /// retries. `first` is the lowest sequence number of those commands.
-    pub fn stored_outcomes(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
+    pub fn stored_outcomes_key(&self, room: RoomUid, session: SessionId, first: u64) -> Vec<u8> {
         let mut key = self.room(room, Tag::StoredOutcomes, 24);
         key.extend_from_slice(&session.0);
         key.extend_from_slice(&first.to_be_bytes());
@@ -224,7 +224,7 @@ impl Keys {
     }
 
     /// Returns the range of all keys of a room that have the given tag.
-    fn all_of(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
+    fn room_key_range_with_tag(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
         let from = self.room(room, tag, 0);
         let mut to = from.clone();
         if let Some(last) = to.last_mut() {

@@ -49,22 +49,23 @@ mod memory;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{Batch, Writes, apply, next_due, writes_change_timers};
+pub use apply::{Batch, Writes, apply, next_due, writes_add_or_remove_timers};
 pub use command::{
-    Command, Configure, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame, Stamp, StreamEvent,
+    Command, Configure, ConsumerStreamEvent, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame,
+    Stamp,
 };
 pub use entry::Entry;
 pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;
 pub use entry::header::{StateHeader, StateLimits};
 pub use entry::write::EntryWrite;
-pub use local::LocalHeader;
+pub use local::DocumentCompactionState;
 pub use operation::{Advance, Operation};
 pub use outcome::{
     Applied, CancelResult, Change, ChangeKind, DeliveredItem, DeliveryResult, Effect, Endings, Outcome, Refusal,
 };
 pub use queue::{
-    Backlog, DeadLetter, DeadReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
+    Backlog, DeadLetter, DeadLetterReason, Failure, FailureKind, Overflow, QueueSettings, QueueState, QueueTotals,
     SettingsPatch,
 };
 pub use read::{

@@ -39,7 +39,7 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// State of a document's compaction on this replica. The record does not exist before the replica first compacts the
 /// document. Without the record, all of the document's updates are stored individually.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LocalHeader {
+pub struct DocumentCompactionState {
     /// The compacted document (the base) contains all updates up to this revision.
     pub base_revision: Revision,
     /// Every update after this revision is still stored individually.
@@ -51,7 +51,7 @@ pub struct LocalHeader {
     pub bytes: u64,
 }
 
-impl Record for LocalHeader {
+impl Record for DocumentCompactionState {
     const NAME: &'static str = "local document header";
 
     fn write(&self, writer: &mut Writer) {
@@ -63,7 +63,7 @@ impl Record for LocalHeader {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(LocalHeader {
+        Ok(DocumentCompactionState {
             base_revision: reader.revision()?,
             kept_from: reader.revision()?,
             base_bytes: reader.varint()?,
@@ -79,9 +79,14 @@ mod tests {
 
     #[test]
     fn compaction_state_encoding_is_stable() {
-        let header =
-            LocalHeader { base_revision: Revision(300), kept_from: Revision(2), base_bytes: 3, updates: 4, bytes: 5 };
+        let header = DocumentCompactionState {
+            base_revision: Revision(300),
+            kept_from: Revision(2),
+            base_bytes: 3,
+            updates: 4,
+            bytes: 5,
+        };
         assert_eq!(&header.encode()[..], [1, 0xac, 2, 2, 3, 4, 5]);
-        assert_eq!(LocalHeader::decode(header.encode()), Ok(header));
+        assert_eq!(DocumentCompactionState::decode(header.encode()), Ok(header));
     }
 }

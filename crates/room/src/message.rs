@@ -24,7 +24,7 @@ use crate::{MessageRetention, TableError};
 const SPACING_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct MessageLog {
+pub(crate) struct MessageLogSummary {
     /// Number of stored messages. `bytes` is their total size.
     pub count: u64,
     pub bytes: u64,
@@ -39,7 +39,7 @@ pub(crate) struct MessageLog {
     pub due: Option<Timestamp>,
 }
 
-impl MessageLog {
+impl MessageLogSummary {
     /// True if the log exceeds its count or size limit.
     fn exceeds_count_or_size_limit(&self) -> bool {
         self.count > self.retention.max_messages || self.bytes > self.retention.max_bytes
@@ -100,7 +100,7 @@ pub(crate) fn set_retention(
     Ok(())
 }
 
-impl Record for MessageLog {
+impl Record for MessageLogSummary {
     const NAME: &'static str = "message log";
 
     fn write(&self, writer: &mut Writer) {
@@ -116,7 +116,7 @@ impl Record for MessageLog {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(MessageLog {
+        Ok(MessageLogSummary {
             count: reader.varint()?,
             bytes: reader.varint()?,
             oldest: reader.time()?,
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn message_and_log_record_encodings_are_stable() {
-        let log = MessageLog {
+        let log = MessageLogSummary {
             count: 1,
             bytes: 2,
             oldest: Timestamp(3),
@@ -184,7 +184,7 @@ mod tests {
             due: None,
         };
         assert_eq!(&log.encode()[..], [1, 1, 2, 3, 4, 5, 6, 7, 9, 0]);
-        assert_eq!(MessageLog::decode(log.encode()), Ok(log));
+        assert_eq!(MessageLogSummary::decode(log.encode()), Ok(log));
 
         let with = |session| MessageRecord {
             time: Timestamp(1),

@@ -65,7 +65,7 @@ operations! {
     DeleteRoom in room::delete = Some(3),
     AttachSession in session::attach = None,
     SendItems in queue::send = Some(4),
-    SendRun in queue::send = Some(4),
+    MergedSends in queue::send = Some(4),
     LeaseItems in queue::lease = None,
     AckDeliveries in queue::ack = Some(5),
     NackDeliveries in queue::nack = Some(11),

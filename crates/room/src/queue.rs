@@ -64,15 +64,15 @@ use crate::state::State;
 use crate::transaction::ApplyError;
 use crate::{Effect, Refusal, TableError};
 
-pub(crate) use acked::{AckedBlock, block_of};
+pub(crate) use acked::{AckedBlock, ack_block_number_of_item};
 pub use backlog::Backlog;
 pub(crate) use delivery_history::DeliveryHistory;
-pub use delivery_history::{DeadLetter, DeadReason, Failure, FailureKind};
+pub use delivery_history::{DeadLetter, DeadLetterReason, Failure, FailureKind};
 pub(crate) use header::QueueHeader;
 pub(crate) use header::QueueStatus;
 pub use header::QueueTotals;
-pub(crate) use item::{InFlight, Item, LossMark};
-pub(crate) use pack::{OpenPack, Pack};
+pub(crate) use item::{DisconnectMark, InFlightRecord, Item};
+pub(crate) use pack::{Pack, PackBuilder};
 pub(crate) use packed::Packed;
 pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 
@@ -106,7 +106,7 @@ pub(crate) struct Queue {
     /// True if an item became receivable, so waiting consumers must be woken.
     wakes: bool,
     /// Newly added items that will be stored together in one record (a pack), but are not written yet.
-    open: Option<OpenPack>,
+    open: Option<PackBuilder>,
 }
 
 impl Queue {
@@ -125,7 +125,7 @@ impl Queue {
     }
 
     /// Loads the queue with this name, or prepares a new queue if none exists.
-    pub fn find_or_begin(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
+    pub fn find_or_prepare_new(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
         match Queue::find(state, room, name) {
             Err(ApplyError::Refused(Refusal::QueueNotFound)) => {}
             found => return found,
@@ -149,7 +149,7 @@ impl Queue {
         name: &QueueName,
         create: bool,
     ) -> Result<Queue, ApplyError> {
-        if create { Queue::find_or_begin(state, room, name) } else { Queue::find(state, room, name) }
+        if create { Queue::find_or_prepare_new(state, room, name) } else { Queue::find(state, room, name) }
     }
 
     /// Prepares a new queue in memory. The name must be unused.

@@ -19,13 +19,13 @@ use crate::{Operation, Outcome, Refusal, TableError, TableReads, Tables};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredRequest {
-    target: StoredTarget,
+    target: StoredRequestTarget,
     outcome: Bytes,
 }
 
 /// Identifies what a request changed. Stored with the outcome, to detect the reuse of a request id for something else.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct StoredTarget {
+struct StoredRequestTarget {
     kind: u8,
     slot: u64,
     /// Number of the room, or 0 for a room that is being created.
@@ -36,20 +36,20 @@ struct StoredTarget {
     name: Bytes,
 }
 
-impl StoredTarget {
+impl StoredRequestTarget {
     /// Returns `None` for operations whose outcome is never stored for retries.
-    fn of(operation: &Operation) -> Option<StoredTarget> {
-        StoredTarget::new(operation.kind()?, operation.target())
+    fn of(operation: &Operation) -> Option<StoredRequestTarget> {
+        StoredRequestTarget::new(operation.kind()?, operation.target())
     }
 
-    fn new(kind: u8, target: Target<'_>) -> Option<StoredTarget> {
+    fn new(kind: u8, target: Target<'_>) -> Option<StoredRequestTarget> {
         let (slot, room, name) = match target {
             Target::Shard => return None,
             Target::NewRoom(slot, name) => (slot, 0, name.as_bytes()),
             Target::Room(room) => (room.slot, room.number.0, &[][..]),
             Target::Child(room, name) => (room.slot, room.number.0, name),
         };
-        Some(StoredTarget { kind, slot: slot.0.into(), room, name: Bytes::copy_from_slice(name) })
+        Some(StoredRequestTarget { kind, slot: slot.0.into(), room, name: Bytes::copy_from_slice(name) })
     }
 }
 
@@ -68,7 +68,7 @@ impl Record for StoredRequest {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (kind, slot, room, name) = (reader.u8()?, reader.varint()?, reader.varint()?, reader.bytes()?);
-        let target = StoredTarget { kind, slot, room, name };
+        let target = StoredRequestTarget { kind, slot, room, name };
         Ok(StoredRequest { target, outcome: reader.rest() })
     }
 }
@@ -80,7 +80,7 @@ pub(crate) fn run(
     request_id: &[u8],
     operation: Operation,
 ) -> Result<Outcome, TableError> {
-    let Some(target) = StoredTarget::of(&operation) else { return operation.transact(state) };
+    let Some(target) = StoredRequestTarget::of(&operation) else { return operation.transact(state) };
     let id = Keys::request_id(project, participant, request_id);
     let key = state.keys.request(&id);
     if let Some(kept) = load::<StoredRequest>(&state.overlay, &key)? {
@@ -97,7 +97,7 @@ pub(crate) fn run(
 }
 
 /// Returns the stored outcome of the document push that used this request id, if any.
-pub(crate) fn push_outcome(
+pub(crate) fn load_stored_push_outcome(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     id: &[u8],
@@ -105,7 +105,7 @@ pub(crate) fn push_outcome(
     path: &DocumentPath,
 ) -> Result<Option<Outcome>, TableError> {
     let Some(kept) = load::<StoredRequest>(reads, &keys.request(id))? else { return Ok(None) };
-    if Some(kept.target) != StoredTarget::new(PUSH_KIND, Target::Child(room, path.as_bytes())) {
+    if Some(kept.target) != StoredRequestTarget::new(PUSH_KIND, Target::Child(room, path.as_bytes())) {
         return Ok(Some(Outcome::Refused(Refusal::RequestIdReused)));
     }
     stored_outcome::decode(kept.outcome).map(Some)
@@ -125,7 +125,7 @@ mod tests {
     #[test]
     fn encoding_of_a_stored_request_is_stable() {
         let kept = StoredRequest {
-            target: StoredTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
+            target: StoredRequestTarget { kind: 4, slot: 5, room: 6, name: "q".into() },
             outcome: Bytes::from_static(&[3, 1]),
         };
         assert_eq!(&kept.encode()[..], [2, 4, 5, 6, 1, b'q', 3, 1]);

@@ -30,7 +30,7 @@ use crate::keys::Due;
 use crate::state::State;
 use crate::{SessionFrame, TableError, Tables};
 
-pub(crate) use kept::{CurrentEntryOutcomes, OutcomeRange};
+pub(crate) use kept::{CurrentEntryOutcomes, StoredOutcomeRange};
 
 /// Maximum number of outcomes that a session stores for retries. Above this number, the oldest outcomes are dropped as
 /// if the client had acknowledged them. All outcomes of one log entry share a key and are dropped together, which can
@@ -59,7 +59,7 @@ pub(crate) struct SessionRecord {
     pub due: Timestamp,
     /// Sequence numbers of the outcomes that are stored for retries, oldest first. Each range covers the outcomes from
     /// one log entry.
-    pub kept: Vec<OutcomeRange>,
+    pub kept: Vec<StoredOutcomeRange>,
 }
 
 impl SessionRecord {
@@ -109,7 +109,7 @@ impl SessionRecord {
 
     fn drop_oldest_outcomes(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId, count: usize) {
         for range in self.kept.drain(..count) {
-            state.overlay.delete(state.keys.stored_outcomes(room, session, range.first.0));
+            state.overlay.delete(state.keys.stored_outcomes_key(room, session, range.first.0));
         }
     }
 }
@@ -145,7 +145,7 @@ impl Record for SessionRecord {
         };
         while !reader.is_at_end() {
             let (first, last, count) = (reader.sequence()?, reader.sequence()?, reader.u32()?);
-            record.kept.push(OutcomeRange { first, last, count });
+            record.kept.push(StoredOutcomeRange { first, last, count });
         }
         Ok(record)
     }
@@ -165,7 +165,7 @@ mod tests {
             acknowledged: Sequence(3),
             active: Timestamp(4),
             due: Timestamp(5),
-            kept: vec![OutcomeRange { first: Sequence(6), last: Sequence(8), count: 2 }],
+            kept: vec![StoredOutcomeRange { first: Sequence(6), last: Sequence(8), count: 2 }],
         };
         assert_eq!(&record.encode()[..], b"\x01\x03ann\x02\x01\x02\x03\x04\x05\x06\x08\x02");
         assert_eq!(SessionRecord::decode(record.encode()), Ok(record));

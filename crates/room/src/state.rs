@@ -91,7 +91,7 @@ impl<'a> State<'a> {
         self.flush();
         self.overlay.put(self.keys.shard(), self.shard.encode());
         let mut changes = Vec::new();
-        for ((room, queue), actor) in self.effects.take_queues_changed() {
+        for ((room, queue), actor) in self.effects.take_changed_queues() {
             // The header is missing if the room was deleted and purged in this entry.
             if let Some(header) = self.find_queue(room, queue)? {
                 let (ready, changed) = (header.ready(), header.changed);
@@ -159,7 +159,7 @@ impl<'a> State<'a> {
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
-                overlay.put(keys.stored_outcomes(room, session, open.first().0), open.encode());
+                overlay.put(keys.stored_outcomes_key(room, session, open.first().0), open.encode());
                 record.kept.push(open.range());
                 records.sessions.set((room, session), Some(record));
             }
@@ -228,7 +228,11 @@ impl<'a> State<'a> {
     }
 
     /// Returns the outcomes of one session's commands that were applied so far in the current log entry.
-    pub fn open_outcomes(&mut self, room: RoomUid, session: SessionId) -> &mut CurrentEntryOutcomes {
+    pub fn session_outcomes_in_current_entry(
+        &mut self,
+        room: RoomUid,
+        session: SessionId,
+    ) -> &mut CurrentEntryOutcomes {
         self.open_outcomes.entry((room, session)).or_default()
     }
 
@@ -243,8 +247,8 @@ impl<'a> State<'a> {
 
     /// Returns up to `limit` timers whose deadlines the clock has reached, earliest first.
     pub fn timers_due_now(&self, limit: usize) -> Result<Vec<(Timestamp, Due)>, TableError> {
-        let to = self.keys.due_from(self.clock().plus_ms(1));
-        let pairs = self.overlay.scan(&self.keys.due_from(self.shard.due_from), &to);
+        let to = self.keys.first_timer_key_at(self.clock().plus_ms(1));
+        let pairs = self.overlay.scan(&self.keys.first_timer_key_at(self.shard.due_from), &to);
         pairs.take(limit).map(|pair| self.keys.parse_timer_key(&pair?.0)).collect()
     }
 
@@ -267,9 +271,9 @@ mod tests {
 
     use super::*;
     use crate::RoomState;
-    use crate::document::DocumentHeader;
-    use crate::document::changes::DocumentChanges;
-    use crate::message::MessageLog;
+    use crate::document::DocumentMetadata;
+    use crate::document::changes::PathChangeSummary;
+    use crate::message::MessageLogSummary;
     use crate::room::RoomHeader;
 
     #[test]
@@ -307,7 +311,7 @@ mod tests {
         state.set_document_number(room, path.clone(), Some(document));
         let now = Timestamp(5);
         let (create_revision, revision) = (Revision(1), Revision(1));
-        let header = DocumentHeader {
+        let header = DocumentMetadata {
             path,
             create_time: now,
             update_time: now,
@@ -318,8 +322,8 @@ mod tests {
         };
         state.set_document(room, document, Some(header));
         state.set_document_clock(room, document, YjsClient(1), 1);
-        state.set_document_changes(room, DocumentChanges::default());
-        state.set_message_log(room, MessageLog::default());
+        state.set_document_changes(room, PathChangeSummary::default());
+        state.set_message_log(room, MessageLogSummary::default());
         state.emit_change(room, revision, ChangeKind::MessagePosted { message: "m".into() });
         state.queue_changed(room, QueueNumber(1));
         state.emit(Effect::RoomDeleted { room });
@@ -335,11 +339,11 @@ mod tests {
         let tables = crate::memory::MemoryTables::default();
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let room = RoomUid { slot: conclave_types::Slot(1), number: conclave_types::RoomNumber(1) };
-        state.set_message_log(room, MessageLog { last: Revision(9), ..MessageLog::default() });
+        state.set_message_log(room, MessageLogSummary { last: Revision(9), ..MessageLogSummary::default() });
         state.settle();
         let key = state.keys.message_log(room);
         assert!(state.overlay.get(&key).unwrap().is_some(), "a scan sees it");
         state.overlay.delete(key);
-        assert_eq!(state.message_log(room), Ok(MessageLog::default()));
+        assert_eq!(state.message_log(room), Ok(MessageLogSummary::default()));
     }
 }

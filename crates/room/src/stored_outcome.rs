@@ -67,20 +67,20 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             writer.varint(*first_item);
             writer.revision(*revision);
             if !duplicates.is_empty() {
-                write_indices(writer, duplicates);
+                write_index_bitmap(writer, duplicates);
             }
         }
         Outcome::Settled { results, revision } => {
             writer.u8(SETTLED);
             writer.revision(*revision);
-            write_codes(writer, results.iter().map(|result| delivery_code(*result)).collect());
+            write_two_bit_codes(writer, results.iter().map(|result| delivery_result_to_code(*result)).collect());
         }
         Outcome::QueueConfigured { revision } => write_kind_and_revision(writer, QUEUE_CONFIGURED, *revision),
         Outcome::QueueDeleted { revision } => write_kind_and_revision(writer, QUEUE_DELETED, *revision),
         Outcome::ItemsCancelled { results, revision } => {
             writer.u8(ITEMS_CANCELLED);
             writer.revision(*revision);
-            write_codes(writer, results.iter().map(|result| cancel_code(*result)).collect());
+            write_two_bit_codes(writer, results.iter().map(|result| cancel_result_to_code(*result)).collect());
         }
         Outcome::ItemsMoved { moved: count, left, revision } => {
             write_kind_and_revision(writer, ITEMS_MOVED, *revision);
@@ -144,18 +144,18 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
         }
         kind @ (SENT | SENT_WITH_DUPLICATES) => {
             let (first_item, revision) = (reader.varint()?, reader.revision()?);
-            let duplicates = if kind == SENT { Vec::new() } else { read_indices(&mut reader)? };
+            let duplicates = if kind == SENT { Vec::new() } else { read_index_bitmap(&mut reader)? };
             Outcome::Sent { first_item, revision, duplicates }
         }
         SETTLED => {
             let revision = reader.revision()?;
-            Outcome::Settled { results: read_codes(&mut reader, delivery_result_from_code)?, revision }
+            Outcome::Settled { results: read_two_bit_codes(&mut reader, delivery_result_from_code)?, revision }
         }
         QUEUE_CONFIGURED => Outcome::QueueConfigured { revision: reader.revision()? },
         QUEUE_DELETED => Outcome::QueueDeleted { revision: reader.revision()? },
         ITEMS_CANCELLED => {
             let revision = reader.revision()?;
-            Outcome::ItemsCancelled { results: read_codes(&mut reader, cancel_result_from_code)?, revision }
+            Outcome::ItemsCancelled { results: read_two_bit_codes(&mut reader, cancel_result_from_code)?, revision }
         }
         ITEMS_MOVED => {
             let revision = reader.revision()?;
@@ -180,7 +180,7 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
 }
 
 /// Writes a set of indices as a bitmap, starting with the bit for index 0. Indices of 128 and above are ignored.
-fn write_indices(writer: &mut Writer, indices: &[u32]) {
+fn write_index_bitmap(writer: &mut Writer, indices: &[u32]) {
     let mut bits = [0u8; MAX_BATCH_ITEMS.div_ceil(8)];
     for index in indices {
         if let Some(byte) = bits.get_mut(*index as usize / 8) {
@@ -191,21 +191,21 @@ fn write_indices(writer: &mut Writer, indices: &[u32]) {
     writer.bytes(&bits[..used]);
 }
 
-fn read_indices(reader: &mut Reader) -> Result<Vec<u32>, TableError> {
+fn read_index_bitmap(reader: &mut Reader) -> Result<Vec<u32>, TableError> {
     let bits = reader.bytes()?;
     let is_set = |index: &u32| bits[*index as usize / 8] & 1 << (index % 8) != 0;
     Ok((0..bits.len() as u32 * 8).filter(is_set).collect())
 }
 
 /// Writes the number of codes, then the 2-bit codes packed four per byte.
-fn write_codes(writer: &mut Writer, codes: Vec<u8>) {
+fn write_two_bit_codes(writer: &mut Writer, codes: Vec<u8>) {
     writer.varint(codes.len() as u64);
     for four in codes.chunks(4) {
         writer.u8(four.iter().rev().fold(0, |byte, code| byte << 2 | code));
     }
 }
 
-fn read_codes<T>(reader: &mut Reader, of: impl Fn(u8) -> Option<T>) -> Result<Vec<T>, TableError> {
+fn read_two_bit_codes<T>(reader: &mut Reader, of: impl Fn(u8) -> Option<T>) -> Result<Vec<T>, TableError> {
     let count = reader.varint()?;
     let (mut results, mut byte) = (Vec::new(), 0);
     for index in 0..count {
@@ -215,7 +215,7 @@ fn read_codes<T>(reader: &mut Reader, of: impl Fn(u8) -> Option<T>) -> Result<Ve
     Ok(results)
 }
 
-fn delivery_code(result: DeliveryResult) -> u8 {
+fn delivery_result_to_code(result: DeliveryResult) -> u8 {
     match result {
         DeliveryResult::Done => 1,
         DeliveryResult::AlreadyDone => 2,
@@ -226,10 +226,10 @@ fn delivery_code(result: DeliveryResult) -> u8 {
 fn delivery_result_from_code(code: u8) -> Option<DeliveryResult> {
     [DeliveryResult::Done, DeliveryResult::AlreadyDone, DeliveryResult::Stale]
         .into_iter()
-        .find(|result| delivery_code(*result) == code)
+        .find(|result| delivery_result_to_code(*result) == code)
 }
 
-fn cancel_code(result: CancelResult) -> u8 {
+fn cancel_result_to_code(result: CancelResult) -> u8 {
     match result {
         CancelResult::Cancelled => 1,
         CancelResult::Gone => 2,
@@ -240,7 +240,7 @@ fn cancel_code(result: CancelResult) -> u8 {
 fn cancel_result_from_code(code: u8) -> Option<CancelResult> {
     [CancelResult::Cancelled, CancelResult::Gone, CancelResult::InFlight]
         .into_iter()
-        .find(|result| cancel_code(*result) == code)
+        .find(|result| cancel_result_to_code(*result) == code)
 }
 
 const DELIVERY_UNKNOWN: u8 = 6;

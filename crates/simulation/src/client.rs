@@ -17,7 +17,7 @@ use conclave_workload::patience::eventually;
 use crate::clock::MachineClock;
 use crate::machine::Settings;
 use crate::plan::Plan;
-use crate::run::SharedState;
+use crate::run::WorkloadSharedState;
 use crate::wire;
 
 const PARTICIPANTS: usize = 4;
@@ -32,17 +32,17 @@ pub struct Load {
     pub clock: MachineClock,
 }
 
-pub async fn run(load: Load, stage: Arc<SharedState>) -> turmoil::Result {
+pub async fn run(load: Load, stage: Arc<WorkloadSharedState>) -> turmoil::Result {
     let history = played(&load, &stage).await;
     *stage.history.lock() = Some(history);
     // Keep the node running so that the simulation driver can read its results.
     std::future::pending().await
 }
 
-async fn played(load: &Load, stage: &SharedState) -> Result<History> {
+async fn played(load: &Load, stage: &WorkloadSharedState) -> Result<History> {
     let settings = &load.settings;
     let meta = MetaClient::over(settings.network.clone(), settings.token.clone());
-    let table = TableClient::start_with(settings.hosts.clone(), meta);
+    let table = TableClient::start_with_meta_client(settings.hosts.clone(), meta);
     let mut watch = table.table();
     let born = watch.wait_for(Option::is_some).await?.clone().context("a table")?;
     table.shutdown().await;
@@ -84,7 +84,7 @@ async fn run_lease_expiry_load(
     clients: Vec<Client>,
     what: load::Load,
     wanted: u64,
-    stage: &SharedState,
+    stage: &WorkloadSharedState,
 ) -> Result<History> {
     let expiries = Expiries::start(clients, what, wanted).await?;
     *stage.faults.lock() = Some(expiries.faults());

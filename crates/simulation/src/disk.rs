@@ -42,7 +42,7 @@ impl Disk {
     }
 
     /// Returns the storage engine for a newly started host process.
-    pub fn engine_of_process(&self) -> Arc<dyn Engine> {
+    pub fn engine_for_new_process(&self) -> Arc<dyn Engine> {
         self.faults.simulate_restart();
         Arc::new(FaultyEngine { engine: self.engine.clone(), faults: self.faults.clone() })
     }
@@ -50,11 +50,11 @@ impl Disk {
     /// Makes the disk full. A few more write batches still succeed, to simulate the space that the write-ahead log has
     /// preallocated.
     pub fn fill(&self) {
-        self.faults.leave_space(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
+        self.faults.set_free_space_in_batches(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
     }
 
     pub fn free(&self) {
-        self.faults.leave_space(usize::MAX);
+        self.faults.set_free_space_in_batches(usize::MAX);
     }
 
     /// True once a write by the current process has failed because the disk is full.
@@ -62,7 +62,7 @@ impl Disk {
         self.faults.has_failed_a_write()
     }
 
-    pub fn set_pace(&self, change: impl FnOnce(&mut Pace)) {
+    pub fn change_disk_speed(&self, change: impl FnOnce(&mut Pace)) {
         self.pace.send_modify(change);
     }
 
@@ -75,7 +75,7 @@ impl Disk {
     }
 
     /// Simulates a process crash: the operating system still writes out all unsynced data.
-    pub fn lose_process(&self) {
+    pub fn simulate_process_crash(&self) {
         self.engine.crash_keeping(usize::MAX);
     }
 

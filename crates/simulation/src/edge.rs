@@ -13,7 +13,7 @@ use crate::wire;
 /// Runs a gateway process. It is stateless, so nothing survives a crash.
 pub async fn run(settings: Arc<Settings>, clock: MachineClock, seed: u64) -> turmoil::Result {
     let client = MetaClient::over(settings.network.clone(), settings.token.clone());
-    let table = TableClient::start_with(settings.hosts.clone(), client);
+    let table = TableClient::start_with_meta_client(settings.hosts.clone(), client);
     let options = GatewayOptions { seed, network: settings.network.clone(), ..GatewayOptions::default() };
     let gateway = Gateway::new(options, table.table(), table.leaders(), Arc::new(clock));
     let incoming = wire::listen(settings.trace.clone()).await?;

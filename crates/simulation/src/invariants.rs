@@ -56,8 +56,8 @@ impl Invariants {
     }
 
     /// Returns the total number of leader changes in all Raft groups.
-    pub fn leader_changes(&self) -> u64 {
-        self.progress.leader_changes()
+    pub fn leader_change_count(&self) -> u64 {
+        self.progress.leader_change_count()
     }
 
     /// Checks that the committed log entries are the same on all disks.

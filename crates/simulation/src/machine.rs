@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_cluster::{ClusterOptions, ClusterToken, DataFolder, FoundingOptions, Origin};
-use conclave_host::{Blocking, Host, HostOptions, HostParts};
+use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::Network;
 use conclave_raft::{Group, GroupStatus, Leadership, RaftOptions};
 use parking_lot::Mutex;
@@ -112,7 +112,7 @@ impl Machine {
                 }
                 Some(Order::Drain) | None => {
                     let host = running.host.lock().take();
-                    self.forget_process();
+                    self.drop_process_handles();
                     if let Some(host) = host {
                         host.drain().await;
                         host.stop().await;
@@ -140,9 +140,9 @@ impl Machine {
             version_interval: Some(conclave_host::DEFAULT_VERSION_INTERVAL),
             instruments: Arc::default(),
         };
-        let parts = HostParts {
+        let parts = HostResources {
             folder: DataFolder::open(&self.folder, &settings.token, origin)?,
-            engine: self.disk.engine_of_process(),
+            engine: self.disk.engine_for_new_process(),
             clock: Arc::new(self.clock.clone()),
             incoming: wire::listen(settings.trace.clone()).await?,
             blocking: Blocking::Inline,
@@ -178,7 +178,7 @@ impl Machine {
     }
 
     /// Drops the handles to a host process that has ended.
-    pub fn forget_process(&self) {
+    pub fn drop_process_handles(&self) {
         *self.orders.lock() = None;
         *self.running.lock() = None;
     }

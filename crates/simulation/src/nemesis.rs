@@ -165,8 +165,8 @@ impl Nemesis {
                 // End the process: the host has either exited, or its shutdown takes so long that an operator would
                 // kill it.
                 sim.crash(name.as_str());
-                self.machines[*host].forget_process();
-                self.machines[*host].disk.lose_process();
+                self.machines[*host].drop_process_handles();
+                self.machines[*host].disk.simulate_process_crash();
                 *down = true;
             }
             if !*down || now < active.ends {
@@ -220,7 +220,9 @@ impl Nemesis {
             }
             FaultState::Gateway(gateway) => sim.bounce(self.gateways[*gateway].as_str()),
             FaultState::Network(cut) => self.wires.heal(sim, cut),
-            FaultState::Disk(host) => self.machines[*host].disk.set_pace(|pace| *pace = active.kind.healed(*pace)),
+            FaultState::Disk(host) => {
+                self.machines[*host].disk.change_disk_speed(|pace| *pace = active.kind.healed(*pace))
+            }
             FaultState::Clock { host, by } => self.machines[*host].clock.offset.add(-*by),
             FaultState::Draining { .. } | FaultState::Passed => {}
         }
@@ -232,8 +234,8 @@ impl Nemesis {
         let machine = &self.machines[host];
         if start_at.is_none() && machine.disk.has_failed_a_write() {
             sim.crash(machine.name.as_str());
-            machine.forget_process();
-            machine.disk.lose_process();
+            machine.drop_process_handles();
+            machine.disk.simulate_process_crash();
             *start_at = Some(now + START_AGAIN_AFTER);
         }
         if start_at.is_some_and(|at| at <= now) {
@@ -244,11 +246,11 @@ impl Nemesis {
 
     fn crash_host(&mut self, sim: &mut Sim<'_>, host: usize) {
         let machine = &self.machines[host];
-        machine.forget_process();
+        machine.drop_process_handles();
         sim.crash(machine.name.as_str());
         // Two out of three crashes are power cuts.
         match self.dice.roll(3) {
-            0 => machine.disk.lose_process(),
+            0 => machine.disk.simulate_process_crash(),
             _ => machine.disk.lose_power(),
         }
     }
@@ -268,12 +270,12 @@ impl Nemesis {
                 FaultState::Down { hosts, again }
             }
             Kind::Restart => {
-                let host = *self.pick_from(&free)?;
+                let host = *self.pick_random_host(&free)?;
                 self.machines[host].order(Order::Drain);
                 FaultState::Draining { host, down: false }
             }
             Kind::Transfer => {
-                let host = *self.pick_from(&free)?;
+                let host = *self.pick_random_host(&free)?;
                 self.machines[host].order(Order::Transfer(self.dice.roll(16)));
                 FaultState::Passed
             }
@@ -296,17 +298,17 @@ impl Nemesis {
                 FaultState::Gateway(gateway)
             }
             Kind::SlowDisk | Kind::DiskHang => {
-                let host = *self.pick_from(&free)?;
-                self.machines[host].disk.set_pace(|pace| *pace = kind.harmed(*pace));
+                let host = *self.pick_random_host(&free)?;
+                self.machines[host].disk.change_disk_speed(|pace| *pace = kind.harmed(*pace));
                 FaultState::Disk(host)
             }
             Kind::DiskFull => {
-                let host = *self.pick_from(&free)?;
+                let host = *self.pick_random_host(&free)?;
                 self.machines[host].disk.fill();
                 FaultState::FullDisk { host, start_at: None }
             }
             Kind::ClockJump => {
-                let host = *self.pick_from(&free)?;
+                let host = *self.pick_random_host(&free)?;
                 // Allow only one clock jump at a time, so that most hosts keep a correct clock and no clock is shifted
                 // twice.
                 if self.active.iter().any(|active| matches!(active.harm, FaultState::Clock { .. })) {
@@ -350,7 +352,7 @@ impl Nemesis {
         (free.len() == wanted).then_some(free)
     }
 
-    fn pick_from<'a>(&mut self, free: &'a [usize]) -> Option<&'a usize> {
+    fn pick_random_host<'a>(&mut self, free: &'a [usize]) -> Option<&'a usize> {
         if free.is_empty() { None } else { Some(self.dice.pick(free)) }
     }
 

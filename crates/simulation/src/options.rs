@@ -96,7 +96,7 @@ impl Options {
     /// Returns the configuration of the simulation run for `seed`.
     pub fn plan(&self, seed: u64) -> Plan {
         match self.expiries {
-            Some(expiries) => Plan::for_lease_expiry(seed, expiries, self.hosts),
+            Some(expiries) => Plan::for_lease_expiry_test(seed, expiries, self.hosts),
             None => Plan::new(seed, Duration::from_secs(self.seconds), self.hosts),
         }
     }

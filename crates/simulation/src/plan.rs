@@ -101,7 +101,7 @@ impl Plan {
     }
 
     /// Returns a plan that lets `expiries` leases expire while leaders are killed repeatedly.
-    pub fn for_lease_expiry(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
+    pub fn for_lease_expiry_test(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
         Plan {
             expiries: Some(expiries),
             kinds: vec![Kind::CrashLeader, Kind::CrashLeader, Kind::CrashLeader, Kind::Transfer],

@@ -46,7 +46,7 @@ const CLUSTER_TOKEN: &str = "a-cluster-token-for-simulations";
 const TCP_SEGMENTS: usize = 65_536;
 
 /// State shared between the simulated client node that runs the workload and the code that drives the simulation.
-pub struct SharedState {
+pub struct WorkloadSharedState {
     /// Handle for recording injected faults in the workload's history. It is `None` until the workload is running.
     pub faults: Mutex<Option<Faults>>,
     /// Asks the workload to overload a room by posting many messages at once.
@@ -69,7 +69,7 @@ struct World {
     machines: Vec<Arc<Machine>>,
     nemesis: Nemesis,
     invariants: Invariants,
-    stage: Arc<SharedState>,
+    stage: Arc<WorkloadSharedState>,
     trace: Arc<Trace>,
     ticks: u64,
     history: Option<History>,
@@ -134,7 +134,7 @@ impl World {
             let (settings, clock, seed) = (settings.clone(), clock.clone(), plan.seed ^ gateway as u64);
             sim.host(name.as_str(), move || edge::run(settings.clone(), clock.clone(), seed));
         }
-        let stage = Arc::new(SharedState {
+        let stage = Arc::new(WorkloadSharedState {
             faults: Mutex::default(),
             flood: watch::channel(false).0,
             stop: watch::channel(false).0,
@@ -196,13 +196,13 @@ impl World {
             Err(error) => return Ok(Finding::Violations(vec![format!("reading back: {error:#}")])),
         };
         let mut found = self.invariants.compare_logs(&self.machines)?;
-        found.extend(self.compare_states()?);
+        found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
         Ok(self.check_history(plan, history, found))
     }
 
     /// Waits until the replicas of each group reach the same applied index, then compares their states.
-    fn compare_states(&mut self) -> Result<Vec<String>> {
+    fn compare_replica_states(&mut self) -> Result<Vec<String>> {
         let mut states = applied::states(&self.machines)?;
         let end = self.sim.elapsed() + SETTLES_WITHIN;
         while !applied::behind(&states).is_empty() && self.sim.elapsed() < end {
@@ -218,14 +218,14 @@ impl World {
 
     fn check_history(&mut self, plan: &Plan, history: History, found: Vec<String>) -> Finding {
         match plan.expiries {
-            Some(wanted) => self.check_expiry_run(wanted, history, found),
-            None => self.check_general_run(plan, history, found),
+            Some(wanted) => self.check_lease_expiry_run(wanted, history, found),
+            None => self.check_general_workload_run(plan, history, found),
         }
     }
 
     /// Checks a run that tests lease expiry: no invariant was violated, at least `wanted` leases expired, and leaders
     /// changed often enough.
-    fn check_expiry_run(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
+    fn check_lease_expiry_run(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
         let (leases, counted) = self.stage.expired.lock().unwrap_or_default();
         let rooms = 0..history.rooms.len();
         let soonest = rooms.clone().filter_map(|room| soonest(&history, room)).min();
@@ -233,7 +233,7 @@ impl World {
             leases,
             counted,
             overlaps: rooms.map(|room| overlaps(&history, room).len() as u64).sum(),
-            leader_changes: self.invariants.leader_changes(),
+            leader_changes: self.invariants.leader_change_count(),
             soonest_ms: soonest.unwrap_or_default() / 1_000,
         };
         found.extend(violations(&history).iter().map(ToString::to_string));
@@ -252,10 +252,10 @@ impl World {
         finding(found, missing)
     }
 
-    fn check_general_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
+    fn check_general_workload_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
         // A run passes only with a minimum number of operations and faults. The minimums are far below those of a
         // normal run, so they reject only a run that barely made progress.
-        let demand = Demand::new(plan.harm.as_secs() / 4).faults_in_all(plan.harm.as_secs() / 10);
+        let demand = Demand::new(plan.harm.as_secs() / 4).require_total_faults(plan.harm.as_secs() / 10);
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
             Verdict::Ok(_) => Vec::new(),

@@ -26,9 +26,9 @@ use rocksdb::properties::{CURRENT_SUPER_VERSION_NUMBER, LIVE_SST_FILES_SIZE, NUM
 use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, WriteOptions};
 
 use self::flush::Measured;
-use self::reads::RocksView;
+use self::reads::RocksSnapshotView;
 use crate::RocksOptions;
-use crate::errors::{failed, open_failed};
+use crate::errors::{convert_open_error, failed};
 use crate::manifest::{self, Manifest};
 use crate::staging::{RocksStaging, StagingFolder};
 use crate::synced_sequence::{Synced, SyncedPositionFile};
@@ -94,15 +94,16 @@ impl RocksEngine {
     /// Such a folder must not be used again, and the node's replicas need new ids. Other errors do not imply that the
     /// folder's contents are damaged.
     pub fn open(folder: &Path, options: RocksOptions, damage: Arc<Damage>) -> Result<Self, EngineError> {
-        check_processor()?;
+        check_cpu_features()?;
         std::fs::create_dir_all(folder)
             .map_err(|error| EngineError::Open(format!("cannot create {}: {error}", folder.display())))?;
         let record = SyncedPositionFile::open(folder)?;
         let cache = Cache::new_lru_cache(options.block_cache_bytes);
         let database = options.database(&cache);
         let families = Family::ALL.map(|family| options.family(family, &cache));
-        let families = families.into_iter().chain([options.progress_family()]);
-        let db = DB::open_cf_descriptors(&database, folder, families).map_err(|error| open_failed(folder, &error))?;
+        let families = families.into_iter().chain([options.last_wal_record_column_family()]);
+        let db =
+            DB::open_cf_descriptors(&database, folder, families).map_err(|error| convert_open_error(folder, &error))?;
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(true);
         let found = wal::WalFiles::read(folder)?;
@@ -112,7 +113,7 @@ impl RocksEngine {
             db.write_opt(writes, &write_options).map_err(|error| failed(&error))
         })?;
         record.check(records)?;
-        flush::flush_all(&db, &FlushOptions::default()).map_err(|error| failed(&error))?;
+        flush::flush_all_column_families(&db, &FlushOptions::default()).map_err(|error| failed(&error))?;
         // Empty the folder of half-built SST files only after opening the database. Opening takes RocksDB's file lock,
         // which proves that no other process is using those files.
         let staging = StagingFolder::emptied(folder)?;
@@ -135,7 +136,7 @@ impl RocksEngine {
             written: Default::default(),
         };
         // RocksDB wrote a new manifest while opening. Record that manifest in the `SYNCED` file.
-        engine.record_synced(records)?;
+        engine.record_synced_positions(records)?;
         Ok(engine)
     }
 
@@ -155,7 +156,7 @@ impl RocksEngine {
 
     /// Writes two positions to the `SYNCED` file: the number of synced WAL records (`sequence`), and the current length
     /// of RocksDB's manifest.
-    pub(crate) fn record_synced(&self, sequence: u64) -> Result<(), EngineError> {
+    pub(crate) fn record_synced_positions(&self, sequence: u64) -> Result<(), EngineError> {
         let failed = |error| EngineError::Io(format!("recording what is synced: {error}"));
         let mut synced = self.synced.lock();
         let version = Some(self.version()?);
@@ -194,7 +195,7 @@ impl RocksEngine {
         writes
     }
 
-    fn check_usable(&self) -> Result<(), EngineError> {
+    fn fail_if_earlier_write_failed(&self) -> Result<(), EngineError> {
         match self.failed.load(Ordering::SeqCst) {
             true => Err(EngineError::Io("the store refused a write before".to_owned())),
             false => Ok(()),
@@ -226,29 +227,29 @@ impl Engine for RocksEngine {
         let mut tail = self.wal.lock_tail();
         // Check for an earlier failure while holding the WAL lock. If RocksDB rejected an earlier write, accepting this
         // one would leave a gap in the sequence of writes.
-        self.check_usable()?;
+        self.fail_if_earlier_write_failed()?;
         let number = self.wal.add(&mut tail, writes.data());
         progress::add(&mut writes, number);
         if let Err(error) = self.db.write_opt(writes, &self.write_options) {
             self.failed.store(true, Ordering::SeqCst);
             return Err(self.failed(&error));
         }
-        self.wal.unlock_tail(tail)?;
+        self.wal.unlock_tail_and_write_large_buffer(tail)?;
         self.count(&batch, bytes);
         Ok(())
     }
 
     fn sync(&self) -> Result<(), EngineError> {
-        self.check_usable()?;
+        self.fail_if_earlier_write_failed()?;
         let records = self.wal.sync()?;
-        self.record_synced(records)?;
+        self.record_synced_positions(records)?;
         self.syncs.fetch_add(1, Ordering::Relaxed);
-        self.update_pressure();
-        self.rotate_segment_if_due()
+        self.measure_pressure_if_stale();
+        self.rotate_wal_segment_if_full()
     }
 
     fn pressure(&self) -> f64 {
-        self.measured_pressure()
+        self.cached_or_fresh_write_pressure()
     }
 
     /// Flushes the memtables if the memtable of the `State` family holds many tombstones. Tombstones are too small to
@@ -262,7 +263,7 @@ impl Engine for RocksEngine {
         if deletions < RECLAIMED_DELETIONS {
             return Ok(());
         }
-        self.begin_flush()
+        self.start_background_flush()
     }
 
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError> {
@@ -270,7 +271,7 @@ impl Engine for RocksEngine {
     }
 
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView> {
-        Arc::new(RocksView::of(self))
+        Arc::new(RocksSnapshotView::of(self))
     }
 
     fn damage(&self) -> &Damage {
@@ -312,7 +313,7 @@ impl Drop for RocksEngine {
 
 /// Rejects CPUs without SSE4.2 or PCLMULQDQ. The check dates from Conclave 0.1.0, whose RocksDB build required both
 /// instruction sets. Today only the WAL checksums use one of the two sets, and the checksums have a software fallback.
-fn check_processor() -> Result<(), EngineError> {
+fn check_cpu_features() -> Result<(), EngineError> {
     #[cfg(target_arch = "x86_64")]
     if !(is_x86_feature_detected!("sse4.2") && is_x86_feature_detected!("pclmulqdq")) {
         let why = "this processor lacks SSE4.2 or PCLMULQDQ, which the store's checksums need; \

@@ -28,19 +28,19 @@ const FAILURES: [&str; 6] = [
 
 /// Converts the error of an operation on an open database to `EngineError::Damaged` or `EngineError::Io`.
 pub fn failed(error: &rocksdb::Error) -> EngineError {
-    match is_damage(error) {
+    match indicates_damaged_data(error) {
         true => EngineError::Damaged(error.to_string()),
         false => EngineError::Io(error.to_string()),
     }
 }
 
 /// Converts an error from opening the database in `folder`.
-pub fn open_failed(folder: &Path, error: &rocksdb::Error) -> EngineError {
+pub fn convert_open_error(folder: &Path, error: &rocksdb::Error) -> EngineError {
     let folder = folder.display();
     let message = error.as_ref();
     match error.kind() {
-        _ if is_damage(error) => EngineError::Damaged(format!("{folder}: {message}")),
-        ErrorKind::IOError if is_locked(message) => EngineError::Open(format!(
+        _ if indicates_damaged_data(error) => EngineError::Damaged(format!("{folder}: {message}")),
+        ErrorKind::IOError if is_database_locked_message(message) => EngineError::Open(format!(
             "{folder} is in use by another process; stop it, or give this node a folder of its own ({message})"
         )),
         ErrorKind::InvalidArgument if message.contains("Column families not opened") => EngineError::Open(format!(
@@ -51,7 +51,7 @@ pub fn open_failed(folder: &Path, error: &rocksdb::Error) -> EngineError {
     }
 }
 
-fn is_damage(error: &rocksdb::Error) -> bool {
+fn indicates_damaged_data(error: &rocksdb::Error) -> bool {
     let message = error.as_ref();
     match error.kind() {
         ErrorKind::Corruption => !FAILURES.iter().any(|failure| message.contains(failure)),
@@ -62,6 +62,6 @@ fn is_damage(error: &rocksdb::Error) -> bool {
 
 /// True if RocksDB's error message says that the database is already locked. False if RocksDB merely could not open the
 /// lock file.
-fn is_locked(message: &str) -> bool {
+fn is_database_locked_message(message: &str) -> bool {
     message.contains("While lock file") || message.contains("lock hold by current process")
 }

@@ -132,7 +132,7 @@ impl Default for RocksOptions {
 
 impl RocksOptions {
     /// True if a WAL segment of this size and age is full, so that the next segment should start.
-    pub(crate) fn is_segment_complete(&self, bytes: u64, age: Duration) -> bool {
+    pub(crate) fn is_wal_segment_full(&self, bytes: u64, age: Duration) -> bool {
         let factor = if age < self.min_segment_age { SEGMENT_GROWTH_FACTOR } else { 1 };
         bytes >= self.segment_size_bytes.saturating_mul(factor)
     }
@@ -143,7 +143,7 @@ impl RocksOptions {
         let mut options = Options::default()
             .get_options_from_string("strict_bytes_per_sync=true")
             .expect("RocksDB has had this option for years");
-        options.set_env(&background_env());
+        options.set_env(&low_cpu_priority_env());
         options.create_if_missing(true);
         options.create_missing_column_families(true);
         // Paranoid checks are RocksDB's default, but set them explicitly: without them, the store could serve corrupt
@@ -172,11 +172,11 @@ impl RocksOptions {
     }
 
     pub(crate) fn family(&self, family: Family, cache: &Cache) -> ColumnFamilyDescriptor {
-        ColumnFamilyDescriptor::new(family.name(), self.family_table_options(family, cache))
+        ColumnFamilyDescriptor::new(family.name(), self.column_family_options(family, cache))
     }
 
     /// Returns the column family that stores the last WAL record number; see `engine::progress`.
-    pub(crate) fn progress_family(&self) -> ColumnFamilyDescriptor {
+    pub(crate) fn last_wal_record_column_family(&self) -> ColumnFamilyDescriptor {
         let mut options = Options::default();
         options.set_level_zero_file_num_compaction_trigger(self.l0_compaction_trigger);
         disable_stalls_and_auto_flushes(&mut options);
@@ -185,7 +185,7 @@ impl RocksOptions {
 
     /// Returns the options of a column family. They apply to the SST files that RocksDB writes, and to the SST files
     /// that the engine builds for ingestion.
-    pub(crate) fn family_table_options(&self, family: Family, cache: &Cache) -> Options {
+    pub(crate) fn column_family_options(&self, family: Family, cache: &Cache) -> Options {
         let mut options = Options::default();
         // Use LZ4 even for the bottom level. In a small store that level holds most of the data, and compressing it
         // with zstd used a tenth of a busy host's CPU.
@@ -216,7 +216,7 @@ impl RocksOptions {
 /// the same writes, so they flush and compact at the same time. At normal priority, that work would slow down all
 /// replicas of the shard at once. The low priority halves the p99 latency at 70% of the peak rate in `cargo xtask bench
 /// sustained 1KiBx64`.
-fn background_env() -> Env {
+fn low_cpu_priority_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();
     env.lower_high_priority_thread_pool_cpu_priority();

@@ -57,7 +57,7 @@ impl StagingFolder {
         }
     }
 
-    fn new_path(&self) -> Result<PathBuf, EngineError> {
+    fn create_numbered_subfolder(&self) -> Result<PathBuf, EngineError> {
         let path = self.path.join(self.next.fetch_add(1, Ordering::Relaxed).to_string());
         fs::create_dir_all(&path).map_err(|error| failed("create", &path, &error))?;
         Ok(path)
@@ -117,7 +117,7 @@ impl Staging for RocksStaging {
             }
             StagedData::Files(mut files) => {
                 files.close(&engine, &order.range().to)?;
-                files.assert_disjoint(order.range());
+                files.assert_files_cover_range_without_overlap(order.range());
                 engine.ingest(family, &files)
             }
         }
@@ -137,24 +137,24 @@ impl RocksEngine {
             self.flush()?;
             options.set_allow_blocking_flush(attempt == FLUSH_ATTEMPTS);
             ingested = self.db.ingest_external_file_cf_opts(self.family(family), &options, paths.clone());
-            if !ingested.as_ref().is_err_and(needs_flush) {
+            if !ingested.as_ref().is_err_and(is_flush_required_error) {
                 break;
             }
         }
         ingested.map_err(|error| self.failed(&error))?;
         // The ingestion added a record to RocksDB's manifest. Write the manifest's new length to the `SYNCED` file, so
         // that the next start can detect the loss of that record.
-        self.record_synced(0)
+        self.record_synced_positions(0)
     }
 }
 
-fn needs_flush(error: &rocksdb::Error) -> bool {
+fn is_flush_required_error(error: &rocksdb::Error) -> bool {
     error.kind() == ErrorKind::InvalidArgument && error.as_ref().contains("requires flush")
 }
 
 self_cell!(
     /// An SST file writer together with its options, which must outlive it.
-    struct TableWriter {
+    struct SstWriterWithOptions {
         owner: Options,
         #[covariant]
         dependent: SstFileWriter,
@@ -166,26 +166,26 @@ self_cell!(
 struct Files {
     folder: PathBuf,
     family: Family,
-    closed: Vec<ClosedFile>,
+    closed: Vec<FinishedSstFile>,
     closed_bytes: u64,
-    open: Option<OpenFile>,
+    open: Option<UnfinishedSstFile>,
 }
 
-struct OpenFile {
+struct UnfinishedSstFile {
     from: Vec<u8>,
     path: PathBuf,
-    writer: TableWriter,
+    writer: SstWriterWithOptions,
 }
 
 /// A finished SST file and the part of the key range that it covers.
-struct ClosedFile {
+struct FinishedSstFile {
     part: KeyRange,
     path: PathBuf,
 }
 
 impl Files {
     fn begin(engine: &RocksEngine, family: Family, from: &[u8]) -> Result<Files, EngineError> {
-        let folder = engine.staging.new_path()?;
+        let folder = engine.staging.create_numbered_subfolder()?;
         let mut files = Files { folder, family, closed: Vec::new(), closed_bytes: 0, open: None };
         files.open(engine, from)?;
         Ok(files)
@@ -207,13 +207,13 @@ impl Files {
 
     fn open(&mut self, engine: &RocksEngine, from: &[u8]) -> Result<(), EngineError> {
         let path = self.folder.join(format!("{:06}.sst", self.closed.len()));
-        let mut options = engine.options.family_table_options(self.family, &engine.cache);
+        let mut options = engine.options.column_family_options(self.family, &engine.cache);
         // Sync incrementally, so that the file's final sync is short.
         options.set_bytes_per_sync(engine.options.bytes_per_sync);
-        let writer = TableWriter::new(options, |options| SstFileWriter::create(options));
+        let writer = SstWriterWithOptions::new(options, |options| SstFileWriter::create(options));
         let opened = writer.with_dependent(|_, writer| writer.open(&path));
         opened.map_err(|error| engine.failed(&error))?;
-        self.open = Some(OpenFile { from: from.to_vec(), path, writer });
+        self.open = Some(UnfinishedSstFile { from: from.to_vec(), path, writer });
         Ok(())
     }
 
@@ -227,14 +227,14 @@ impl Files {
         });
         self.closed_bytes += finished.map_err(|error: rocksdb::Error| engine.failed(&error))?;
         let part = KeyRange { from: open.from, to: to.to_vec() };
-        self.closed.push(ClosedFile { part, path: open.path });
+        self.closed.push(FinishedSstFile { part, path: open.path });
         Ok(())
     }
 
     /// Asserts that the files cover the range without overlap. Overlapping files would silently hide each other's keys.
-    fn assert_disjoint(&self, range: &KeyRange) {
+    fn assert_files_cover_range_without_overlap(&self, range: &KeyRange) {
         let mut next = &range.from;
-        for ClosedFile { part, .. } in &self.closed {
+        for FinishedSstFile { part, .. } in &self.closed {
             assert!(*next == part.from && part.from < part.to, "staged files follow each other");
             next = &part.to;
         }

@@ -200,7 +200,7 @@ impl Wal {
 
     /// Releases the lock from `lock_tail`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
     /// file.
-    pub fn unlock_tail(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
+    pub fn unlock_tail_and_write_large_buffer(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);
@@ -245,7 +245,7 @@ impl Wal {
             return false;
         }
         let segment = tail.header.segment + 1;
-        record::rechecksum_for_segment(&mut tail.waiting, segment, synced + 1);
+        record::recompute_checksums_for_segment(&mut tail.waiting, segment, synced + 1);
         tail.header = Header { segment, records: synced, needs_previous: true };
         tail.position = HEADER_BLOCK;
         self.segment_bytes.store(tail.waiting.len() as u64, Ordering::Relaxed);
@@ -293,7 +293,7 @@ impl Files {
     /// Writes records to a segment's file. With the segment's first records, also writes the segment's header. No sync
     /// is needed between the two writes: if only the records reach the disk, recovery ignores them.
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
-        self.with_file(header.segment, "write", |file, _| {
+        self.with_segment_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {
                 if file.metadata()?.len() > MAX_KEPT_BYTES {
                     file.set_len(MAX_KEPT_BYTES)?;
@@ -305,12 +305,12 @@ impl Files {
     }
 
     fn sync(&mut self, segment: u64) -> Result<(), EngineError> {
-        self.with_file(segment, "sync", |file, sync| sync(file))
+        self.with_segment_file(segment, "sync", |file, sync| sync(file))
     }
 
     /// Runs `work` on the segment's file. Once a call has failed, the contents of the WAL files are unknown, so all
     /// later calls fail too.
-    fn with_file(
+    fn with_segment_file(
         &mut self,
         segment: u64,
         action: &str,

@@ -68,7 +68,7 @@ fn cut(folder: &Path, length: u64) {
     OpenOptions::new().write(true).open(wal(folder)).unwrap().set_len(length).unwrap();
 }
 
-fn flip_bit(folder: &Path, position: u64) {
+fn flip_bit_in_active_wal_file(folder: &Path, position: u64) {
     let file = OpenOptions::new().read(true).write(true).open(wal(folder)).unwrap();
     let mut byte = [0];
     file.read_exact_at(&mut byte, position).unwrap();
@@ -184,7 +184,7 @@ fn store_with_corruption_in_synced_wal_records_fails_to_open() {
     let synced = running.synced;
     for position in [10, synced / 2, synced - 50] {
         let after = running.copy_after_power_cut();
-        flip_bit(after.path(), position);
+        flip_bit_in_active_wal_file(after.path(), position);
         let refused = open(after.path()).err();
         assert!(matches!(refused, Some(EngineError::Damaged(_))), "bit at {position} of {synced}: {refused:?}");
     }
@@ -194,7 +194,7 @@ fn store_with_corruption_in_synced_wal_records_fails_to_open() {
 fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
     let running = Running::new();
     let after = running.copy_after_power_cut();
-    flip_bit(after.path(), (running.synced + running.written) / 2);
+    flip_bit_in_active_wal_file(after.path(), (running.synced + running.written) / 2);
     let kept = prefix(&open(after.path()).unwrap(), 100);
     assert!((50..100).contains(&kept), "{kept}");
 }
@@ -210,7 +210,7 @@ fn corruption_of_a_synced_wal_record_is_detected_even_if_the_sync_position_is_ou
     assert_eq!(prefix(&open(whole.path()).unwrap(), 110), 110);
     for position in [running.synced + 10, (running.synced + running.written) / 2, running.written - 10] {
         let after = running.copy_after_power_cut();
-        flip_bit(after.path(), position);
+        flip_bit_in_active_wal_file(after.path(), position);
         let refused = open(after.path()).err();
         assert!(matches!(refused, Some(EngineError::Damaged(_))), "bit at {position}: {refused:?}");
     }

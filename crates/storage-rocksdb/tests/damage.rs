@@ -55,7 +55,7 @@ fn value(number: u32) -> Vec<u8> {
 
 impl Sample {
     fn new() -> Sample {
-        let running = empty_folder();
+        let running = temp_folder_preferring_tmpfs();
         let mut synced = Contents::new();
         // Open, write and close the store twice, as two earlier processes would have. Closing flushes all writes, so
         // each round leaves SST files.
@@ -78,7 +78,7 @@ impl Sample {
         }
         engine.sync().unwrap();
         write(&engine, 800..807, &mut synced);
-        let sample = Sample { folder: copy_when_idle(&engine, running.path()), synced };
+        let sample = Sample { folder: copy_store_when_no_flush_is_running(&engine, running.path()), synced };
         assert_eq!(sample.files("WAL-").len(), 3, "{:?}", sample.files(""));
         assert!(sample.files(".sst").len() >= 5, "{:?}", sample.files(""));
         sample
@@ -153,7 +153,7 @@ impl Inflicted {
 }
 
 /// Creates a temporary folder, in memory if possible: the tests make hundreds of copies and need no real disk.
-fn empty_folder() -> TempDir {
+fn temp_folder_preferring_tmpfs() -> TempDir {
     let memory = Path::new("/dev/shm");
     if memory.is_dir() { tempfile::tempdir_in(memory).unwrap() } else { tempfile::tempdir().unwrap() }
 }
@@ -166,7 +166,7 @@ fn files(folder: &Path, part: &str) -> Vec<PathBuf> {
 }
 
 /// Copies the store once all writes are synced and the folder holds no unfinished or obsolete SST file.
-fn copy_when_idle(engine: &RocksEngine, folder: &Path) -> TempDir {
+fn copy_store_when_no_flush_is_running(engine: &RocksEngine, folder: &Path) -> TempDir {
     let begun = Instant::now();
     loop {
         assert!(begun.elapsed() < Duration::from_secs(20), "tables come and go");
@@ -186,7 +186,7 @@ fn copy_when_idle(engine: &RocksEngine, folder: &Path) -> TempDir {
 fn copy(folder: &Path) -> TempDir {
     loop {
         let before = files(folder, "");
-        let copy = empty_folder();
+        let copy = temp_folder_preferring_tmpfs();
         let copied = before.iter().filter(|name| folder.join(name).is_file() && *name != Path::new("LOCK"));
         let copied =
             copied.map(|name| fs::copy(folder.join(name), copy.path().join(name))).collect::<Result<Vec<_>, _>>();
@@ -339,7 +339,7 @@ fn scrub_finds_corruption_in_data_that_nothing_else_reads() {
 
 #[test]
 fn corruption_found_by_compaction_fails_the_next_write() {
-    let folder = empty_folder();
+    let folder = temp_folder_preferring_tmpfs();
     let damage = Damage::unattended();
     let options =
         RocksOptions { segment_size_bytes: 64 << 10, min_segment_age: Duration::ZERO, ..RocksOptions::default() };

@@ -32,10 +32,10 @@ mod many_staged_files {
 
     conclave_testkit::engine_suite!(store =>
         installing_staged_keys_replaces_only_their_range,
-        installing_an_empty_staging_clears_its_range,
-        installed_keys_survive_reopening,
-        a_dropped_staging_changes_nothing,
-        staging_accepts_only_ascending_keys_within_its_range,
+        replacing_a_range_with_no_keys_clears_it,
+        a_replaced_range_survives_reopening,
+        an_abandoned_range_replacement_changes_nothing,
+        range_replacement_rejects_keys_out_of_order_or_out_of_range,
         readers_see_the_whole_old_range_or_the_whole_new_one,
     );
 }

@@ -86,13 +86,13 @@ impl MemoryEngine {
         (store.written - store.synced) as usize
     }
 
-    fn scan_from(&self, family: Family, range: KeyRange, direction: Direction) -> Pairs<'_> {
+    fn scan_latest_version(&self, family: Family, range: KeyRange, direction: Direction) -> Pairs<'_> {
         self.live_scans.fetch_add(1, Ordering::Relaxed);
         let mut store = self.store.lock();
         let mut scan = Scan::new(self, store.newest(), family, range, direction);
-        scan.copy_chunk(&store);
+        scan.copy_next_chunk(&store);
         if !scan.finished {
-            scan.pin = Some(ScanPin { engine: self, moment: store.pin() });
+            scan.pin = Some(ScanVersionGuard { engine: self, moment: store.pin() });
         }
         Box::new(scan)
     }
@@ -105,11 +105,11 @@ impl EngineView for MemoryEngine {
     }
 
     fn scan(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_from(family, range, Direction::Ascending)
+        self.scan_latest_version(family, range, Direction::Ascending)
     }
 
     fn scan_back(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_from(family, range, Direction::Descending)
+        self.scan_latest_version(family, range, Direction::Descending)
     }
 }
 
@@ -233,7 +233,7 @@ struct Scan<'a> {
     finished: bool,
     /// Prevents the values that this scan reads from being garbage collected. A scan of a snapshot needs no pin of its
     /// own, because the snapshot holds one.
-    pin: Option<ScanPin<'a>>,
+    pin: Option<ScanVersionGuard<'a>>,
 }
 
 impl<'a> Scan<'a> {
@@ -259,7 +259,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    fn copy_chunk(&mut self, store: &Store) {
+    fn copy_next_chunk(&mut self, store: &Store) {
         if self.finished {
             return;
         }
@@ -291,18 +291,18 @@ impl Iterator for Scan<'_> {
                 self.finished = true;
                 return Some(Err(error));
             }
-            self.copy_chunk(&store);
+            self.copy_next_chunk(&store);
         }
         self.chunk.pop_front().map(Ok)
     }
 }
 
-struct ScanPin<'a> {
+struct ScanVersionGuard<'a> {
     engine: &'a MemoryEngine,
     moment: StoreVersion,
 }
 
-impl Drop for ScanPin<'_> {
+impl Drop for ScanVersionGuard<'_> {
     fn drop(&mut self) {
         self.engine.store.lock().unpin(self.moment);
     }
@@ -349,7 +349,7 @@ impl Versions {
     }
 
     /// Drops the key's old values that no reader at sequence number `floor` or later can see.
-    fn drop_versions_below(&mut self, floor: u64) {
+    fn drop_versions_invisible_from(&mut self, floor: u64) {
         let visible = self.0.iter().rposition(|(written, _)| *written <= floor);
         self.0.drain(..visible.unwrap_or(0));
         if matches!(self.0.first(), Some((written, None)) if *written <= floor) {
@@ -479,7 +479,7 @@ impl Store {
         let oldest_pin = self.pins.first_key_value().map_or(u64::MAX, |(sequence, _)| *sequence);
         let floor = self.synced.min(oldest_pin);
         while let Some(change) = self.changes.pop_front_if(|change| change.sequence <= floor) {
-            self.amend(change, |versions| versions.drop_versions_below(floor));
+            self.amend(change, |versions| versions.drop_versions_invisible_from(floor));
         }
     }
 

@@ -21,7 +21,7 @@ use tracing::{info, warn};
 use crate::figures::{Figures, Source};
 use crate::otlp::{self, Times};
 use crate::settings::Identity;
-use crate::start_times::{StartTimes, start_times};
+use crate::start_times::{StartTimes, persistent_counter_start_times};
 
 pub type Sources = Arc<Mutex<Vec<(Identity, Arc<dyn Source>)>>>;
 
@@ -123,7 +123,7 @@ fn gather(
         let now = SystemTime::now();
         // Sources are only ever appended, so `taken[index]` holds this source's start times from the last successful
         // export.
-        let persistent = start_times(&figures, taken.get(index).unwrap_or(&none), now);
+        let persistent = persistent_counter_start_times(&figures, taken.get(index).unwrap_or(&none), now);
         (otlp::metrics(identity, &figures, Times { start, persistent: &persistent, now }), persistent)
     };
     let (resource_metrics, persistent) = sources.iter().enumerate().map(read).unzip();

@@ -57,7 +57,7 @@ impl Histogram {
         self.sum.fetch_add(value, Ordering::Relaxed);
     }
 
-    pub fn record_time(&self, time: Duration) {
+    pub fn record_duration(&self, time: Duration) {
         self.record(time.as_nanos().try_into().unwrap_or(u64::MAX));
     }
 
@@ -121,14 +121,14 @@ type Call = (&'static str, usize);
 impl GatewayInstruments {
     /// Records a finished unary call. `path` is a known method, such as `/conclave.v1.QueueService/SendItems`, and
     /// `code` is its numeric gRPC status.
-    pub fn call_ended(&self, path: &'static str, code: i32, took: Duration) {
+    pub fn record_finished_call(&self, path: &'static str, code: i32, took: Duration) {
         let call = (path, usize::try_from(code).ok().filter(|code| *code < metrics::CODES.len()).unwrap_or(UNKNOWN));
         let known = self.calls.read().get(&call).cloned();
         let histogram = known.unwrap_or_else(|| {
             let new = || Arc::new(Histogram::new(&metrics::CALL_DURATION));
             self.calls.write().entry(call).or_insert_with(new).clone()
         });
-        histogram.record_time(took);
+        histogram.record_duration(took);
     }
 
     pub fn read(&self, figures: &mut Figures) {
@@ -166,10 +166,10 @@ mod tests {
     fn call_durations_are_labelled_by_method_and_code() {
         let instruments = GatewayInstruments::default();
         for (path, code) in [("/conclave.v1.RoomService/GetRoom", 0), ("/conclave.v1.RoomService/GetRoom", 14)] {
-            instruments.call_ended(path, code, Duration::from_millis(3));
+            instruments.record_finished_call(path, code, Duration::from_millis(3));
         }
-        instruments.call_ended("/conclave.v1.RoomService/GetRoom", 99, Duration::from_millis(3));
-        instruments.call_ended("/conclave.v1.RoomService/GetRoom", 0, Duration::from_millis(3));
+        instruments.record_finished_call("/conclave.v1.RoomService/GetRoom", 99, Duration::from_millis(3));
+        instruments.record_finished_call("/conclave.v1.RoomService/GetRoom", 0, Duration::from_millis(3));
         let figures = Figures::of(&|figures: &mut Figures| instruments.read(figures));
         let calls = figures.families().find(|family| family.metric.name == "conclave.call.duration").unwrap();
         let seen: Vec<_> = calls

@@ -92,7 +92,7 @@ mod tests {
     fn metrics_page_matches_the_prometheus_text_format() {
         let duration = Histogram::new(&metrics::ENTRY_DURATION);
         for ms in [1, 3, 40_000] {
-            duration.record_time(Duration::from_millis(ms));
+            duration.record_duration(Duration::from_millis(ms));
         }
         let mut figures = Figures::default();
         figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));
@@ -136,7 +136,7 @@ process_cpu_seconds_total 0.25
     #[test]
     fn histogram_labels_appear_on_every_line_of_the_metrics_page() {
         let instruments = GatewayInstruments::default();
-        instruments.call_ended("/conclave.v1.RoomService/GetRoom", 0, Duration::from_secs(1));
+        instruments.record_finished_call("/conclave.v1.RoomService/GetRoom", 0, Duration::from_secs(1));
         let page = text(&Figures::of(&|figures: &mut Figures| instruments.read(figures)));
         let labels = "method=\"RoomService/GetRoom\",code=\"OK\"";
         for line in [

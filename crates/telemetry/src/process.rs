@@ -16,7 +16,7 @@ pub fn read(figures: &mut Figures) {
         figures.put(&metrics::PROCESS_CPU, &[], Figure::Real(stat.cpu_ticks as f64 / ticks));
         figures.set(&metrics::PROCESS_MEMORY, stat.resident_pages * page_size() as u64);
         figures.set(&metrics::PROCESS_THREADS, stat.threads);
-        if let Some(boot) = fs::read_to_string("/proc/stat").ok().as_deref().and_then(boot_time) {
+        if let Some(boot) = fs::read_to_string("/proc/stat").ok().as_deref().and_then(parse_boot_time) {
             let start = boot as f64 + stat.start_ticks as f64 / ticks;
             figures.put(&metrics::PROCESS_START, &[], Figure::Real(start));
         }
@@ -58,7 +58,7 @@ impl Stat {
 }
 
 /// Parses the system's boot time, in Unix seconds.
-fn boot_time(text: &str) -> Option<u64> {
+fn parse_boot_time(text: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("btime "))?.trim().parse().ok()
 }
 

@@ -22,7 +22,7 @@ use crate::export::{Exporter, Route};
 use crate::figures::Source;
 use crate::logs::Lines;
 use crate::settings::{Collector, Identity, Settings};
-use crate::trace::{self, RootSampler};
+use crate::trace::{self, NewTraceSampler};
 
 /// Maximum time by which the final export may delay process exit.
 const FLUSH_WITHIN: Duration = Duration::from_secs(3);
@@ -67,7 +67,7 @@ pub fn start(settings: &Settings) -> Result<Telemetry, StartError> {
             .with_threads(false)
             .with_target(false)
             .with_tracked_inactivity(false)
-            .with_filter(spans_to_export(settings.sampled))
+            .with_filter(span_export_filter(settings.sampled))
             .boxed()
     });
     let logs = tracing_subscriber::fmt::layer()
@@ -140,7 +140,7 @@ fn traces(identity: &Identity, to: &Collector) -> Result<SdkTracerProvider, Expo
     let attributes = identity.pairs().map(|(key, value)| KeyValue::new(key.to_owned(), value.to_owned()));
     let provider = SdkTracerProvider::builder()
         .with_resource(Resource::builder_empty().with_attributes(attributes).build())
-        // Do not sample again in the SDK. The `spans_to_export` filter has already decided which spans are created.
+        // Do not sample again in the SDK. The `span_export_filter` filter has already decided which spans are created.
         .with_sampler(Sampler::ParentBased(Box::new(Sampler::AlwaysOn)))
         .with_batch_exporter(exporter);
     Ok(provider.build())
@@ -162,8 +162,8 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
 ///
 /// This filter and the log filter must both declare their maximum level. If either did not, `tracing` would evaluate
 /// every log statement of every level.
-fn spans_to_export<S: Subscriber>(part: f64) -> impl Filter<S> {
-    let chooser = RootSampler::new(part);
+fn span_export_filter<S: Subscriber>(part: f64) -> impl Filter<S> {
+    let chooser = NewTraceSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
         trace::TARGET => true,
         trace::BEGINNING => chooser.should_sample_next_call(),

@@ -18,7 +18,7 @@ pub type StartTimes = BTreeMap<(&'static str, Vec<LabelValue>), SystemTime>;
 
 /// Returns the OTLP start time of each persistent counter in `figures`. `taken` holds the start times of the last
 /// successful export. A series that is in `taken` keeps its start time. Any other series starts at `now`.
-pub fn start_times(figures: &Figures, taken: &StartTimes, now: SystemTime) -> StartTimes {
+pub fn persistent_counter_start_times(figures: &Figures, taken: &StartTimes, now: SystemTime) -> StartTimes {
     let mut start_times = StartTimes::new();
     for family in figures.families().filter(|family| family.metric.kind == Kind::PersistentCounter) {
         for labels in family.figures.keys() {
@@ -51,12 +51,12 @@ mod tests {
     fn counter_gets_a_new_start_time_on_first_export_and_after_missing_from_an_export() {
         let at = |seconds| UNIX_EPOCH + Duration::from_secs(seconds);
         let series = |shard| (metrics::REPLICA_APPLIED.name, vec![LabelValue::Number(shard)]);
-        let first = start_times(&figures(&[1]), &StartTimes::new(), at(1));
+        let first = persistent_counter_start_times(&figures(&[1]), &StartTimes::new(), at(1));
         assert_eq!(first, StartTimes::from([(series(1), at(1))]));
-        let second = start_times(&figures(&[1, 2]), &first, at(2));
+        let second = persistent_counter_start_times(&figures(&[1, 2]), &first, at(2));
         assert_eq!(second, StartTimes::from([(series(1), at(1)), (series(2), at(2))]));
-        let third = start_times(&figures(&[2]), &second, at(3));
-        let fourth = start_times(&figures(&[1, 2]), &third, at(4));
+        let third = persistent_counter_start_times(&figures(&[2]), &second, at(3));
+        let fourth = persistent_counter_start_times(&figures(&[1, 2]), &third, at(4));
         assert_eq!(fourth, StartTimes::from([(series(1), at(4)), (series(2), at(2))]));
     }
 }

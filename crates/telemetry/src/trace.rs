@@ -117,7 +117,7 @@ pub fn host_call_span(path: &str, headers: &impl Headers) -> Span {
 }
 
 /// Records the call's room on the span.
-pub fn record_room(span: &Span, room: &str) {
+pub fn record_room_on_span(span: &Span, room: &str) {
     span.record("conclave.room", room);
 }
 
@@ -270,14 +270,14 @@ pub(crate) fn is_conclave_span_target(target: &str) -> bool {
 
 /// Decides which calls start a new trace. Selects a fixed fraction of the calls, spread pseudo-randomly.
 #[derive(Debug)]
-pub(crate) struct RootSampler {
+pub(crate) struct NewTraceSampler {
     seen: AtomicU64,
     part: f64,
 }
 
-impl RootSampler {
+impl NewTraceSampler {
     pub(crate) fn new(part: f64) -> Self {
-        RootSampler { seen: AtomicU64::new(0), part }
+        NewTraceSampler { seen: AtomicU64::new(0), part }
     }
 
     pub(crate) fn should_sample_next_call(&self) -> bool {
@@ -345,7 +345,7 @@ mod tests {
     fn sampler_selects_the_configured_fraction_of_calls() {
         const CALLS: usize = 10_000;
         for (part, expected) in [(0.0, 0), (0.01, 100), (0.3, 3_000), (1.0, CALLS)] {
-            let chooser = RootSampler::new(part);
+            let chooser = NewTraceSampler::new(part);
             let taken = (0..CALLS).filter(|_| chooser.should_sample_next_call()).count();
             assert!(taken.abs_diff(expected) <= 2, "{taken} instead of {expected}");
         }

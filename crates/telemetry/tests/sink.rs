@@ -111,7 +111,7 @@ async fn write(client: &BTreeMap<String, String>) {
     let mut onward = HeaderMap::new();
     trace::inject(&edge, &mut onward);
     let host = trace::host_call_span(SEND, &onward);
-    trace::record_room(&host, "lab");
+    trace::record_room_on_span(&host, "lab");
     let passage = async { Passage::for_current_span() }.instrument(host.clone()).await;
     let writes: Passage = [Passage::for_current_span(), passage].into_iter().collect();
     let (entries, payload) = (Entries::default(), Bytes::from_static(b"entry"));
@@ -156,7 +156,7 @@ async fn collector_receives_one_trace_per_write_and_the_metrics_of_every_source(
     telemetry.export(identity("b"), Arc::new(report_second_source_metrics));
     telemetry.finish().await;
 
-    check_trace(&sink.spans());
+    assert_span_names_and_parents(&sink.spans());
     let begun = onward["traceparent"].to_str().unwrap();
     let is_begun = |span: &&Span| format!("00-{}-{}-01", hex(&span.trace_id), hex(&span.span_id)) == begun;
     let spans = sink.spans();
@@ -166,11 +166,11 @@ async fn collector_receives_one_trace_per_write_and_the_metrics_of_every_source(
     for (key, value) in [("service.name", "conclave-dev"), ("service.instance.id", "one"), ("zone", "north")] {
         assert!(of_process.contains(&(key.to_owned(), value.to_owned())), "{key} in {of_process:?}");
     }
-    check_metrics(&sink.metrics.lock());
+    assert_exported_metrics(&sink.metrics.lock());
 }
 
 /// Checks the trace's spans and the parent of each.
-fn check_trace(spans: &[Span]) {
+fn assert_span_names_and_parents(spans: &[Span]) {
     let ours: Vec<&Span> = spans.iter().filter(|span| hex(&span.trace_id) == TRACE).collect();
     // Tell host spans from gateway spans by the room attribute, which only the host sets.
     let role = |span: &Span| match span.attributes.iter().any(|attribute| attribute.key == "conclave.room") {
@@ -217,11 +217,11 @@ fn report_second_source_metrics(figures: &mut Figures) {
     figures.set_with_label(&metrics::ITEMS_SENT, LabelValue::Number(7), 11);
     figures.set_with_label(&metrics::REPLICA_APPLIED, LabelValue::Number(7), 1_000_000);
     let duration = Histogram::new(&metrics::ENTRY_DURATION);
-    duration.record_time(Duration::from_millis(2));
+    duration.record_duration(Duration::from_millis(2));
     figures.put(&metrics::ENTRY_DURATION, &[], Figure::HistogramData(duration.spread()));
 }
 
-fn check_metrics(sent: &[ResourceMetrics]) {
+fn assert_exported_metrics(sent: &[ResourceMetrics]) {
     let of = |instance: &str| -> Vec<Metric> {
         let is_its = |from: &&ResourceMetrics| {
             let attributes = pairs(&from.resource.as_ref().unwrap().attributes);

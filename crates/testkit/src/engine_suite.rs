@@ -14,9 +14,9 @@ mod staging;
 
 pub use ordered_map::random_operations_match_an_ordered_map;
 pub use staging::{
-    a_dropped_staging_changes_nothing, installed_keys_survive_reopening, installing_an_empty_staging_clears_its_range,
-    installing_staged_keys_replaces_only_their_range, readers_see_the_whole_old_range_or_the_whole_new_one,
-    staging_accepts_only_ascending_keys_within_its_range,
+    a_replaced_range_survives_reopening, an_abandoned_range_replacement_changes_nothing,
+    installing_staged_keys_replaces_only_their_range, range_replacement_rejects_keys_out_of_order_or_out_of_range,
+    readers_see_the_whole_old_range_or_the_whole_new_one, replacing_a_range_with_no_keys_clears_it,
 };
 
 /// Generates a `#[test]` for each function of [`engine_suite`](mod@crate::engine_suite).
@@ -28,29 +28,29 @@ macro_rules! engine_suite {
     ($store:expr) => {
         $crate::engine_suite! { $store =>
             a_written_key_is_read_back,
-            a_missing_key_is_none,
-            families_are_separate,
+            getting_a_missing_key_returns_none,
+            a_write_to_one_column_family_does_not_affect_the_others,
             the_last_operation_on_a_key_wins,
             a_scan_is_in_key_order_and_within_its_bounds,
-            a_scan_back_is_the_reverse_of_a_scan,
+            a_descending_scan_is_the_reverse_of_an_ascending_scan,
             empty_and_inverted_ranges_hold_nothing,
-            a_long_scan_is_complete,
-            a_scan_may_cross_key_prefixes_of_any_length,
+            a_scan_of_thousands_of_keys_returns_all_that_are_not_deleted,
+            a_scan_across_different_key_prefixes_returns_all_keys,
             delete_range_excludes_the_end_key,
             a_batch_applies_atomically,
             an_empty_batch_changes_nothing,
             a_snapshot_does_not_change,
-            a_snapshot_outlives_the_caller_s_engine,
+            a_snapshot_stays_readable_after_its_engine_handle_is_dropped,
             a_running_scan_does_not_see_later_writes,
             synced_data_survives_reopening,
             deletions_survive_reopening,
             concurrent_writes_are_all_stored,
             statistics_count_what_was_written,
             installing_staged_keys_replaces_only_their_range,
-            installing_an_empty_staging_clears_its_range,
-            installed_keys_survive_reopening,
-            a_dropped_staging_changes_nothing,
-            staging_accepts_only_ascending_keys_within_its_range,
+            replacing_a_range_with_no_keys_clears_it,
+            a_replaced_range_survives_reopening,
+            an_abandoned_range_replacement_changes_nothing,
+            range_replacement_rejects_keys_out_of_order_or_out_of_range,
             readers_see_the_whole_old_range_or_the_whole_new_one,
             random_operations_match_an_ordered_map,
         }
@@ -82,7 +82,7 @@ pub fn a_written_key_is_read_back(open: &impl OpenStore) {
     assert_eq!(engine.get(Family::State, b"").unwrap(), Some(Bytes::new()), "an empty key may hold an empty value");
 }
 
-pub fn a_missing_key_is_none(open: &impl OpenStore) {
+pub fn getting_a_missing_key_returns_none(open: &impl OpenStore) {
     let engine = open();
     write(&*engine, |batch| {
         batch.put(Family::State, b"key", b"value");
@@ -95,7 +95,7 @@ pub fn a_missing_key_is_none(open: &impl OpenStore) {
     }
 }
 
-pub fn families_are_separate(open: &impl OpenStore) {
+pub fn a_write_to_one_column_family_does_not_affect_the_others(open: &impl OpenStore) {
     let engine = open();
     write(&*engine, |batch| {
         batch.put(Family::Log, b"a", b"log");
@@ -120,7 +120,7 @@ pub fn the_last_operation_on_a_key_wins(open: &impl OpenStore) {
         batch.put(Family::State, b"restored", b"2");
     });
     let expected = [(&b"restored"[..], &b"2"[..]), (b"rewritten", b"2")];
-    assert_pairs(engine.scan(Family::State, range(b"", b"\xff")), &expected);
+    assert_scan_returns(engine.scan(Family::State, range(b"", b"\xff")), &expected);
 }
 
 pub fn a_scan_is_in_key_order_and_within_its_bounds(open: &impl OpenStore) {
@@ -135,7 +135,7 @@ pub fn a_scan_is_in_key_order_and_within_its_bounds(open: &impl OpenStore) {
     assert_eq!(keys(engine.scan(Family::State, range(b"bc", b"cc"))), [&b"b\xff"[..], b"c"]);
 }
 
-pub fn a_scan_back_is_the_reverse_of_a_scan(open: &impl OpenStore) {
+pub fn a_descending_scan_is_the_reverse_of_an_ascending_scan(open: &impl OpenStore) {
     let engine = open();
     write(&*engine, |batch| {
         for number in 0..1_000u32 {
@@ -169,7 +169,7 @@ pub fn empty_and_inverted_ranges_hold_nothing(open: &impl OpenStore) {
     assert_eq!(engine.scan(Family::State, range(b"", b"\xff")).count(), 2);
 }
 
-pub fn a_long_scan_is_complete(open: &impl OpenStore) {
+pub fn a_scan_of_thousands_of_keys_returns_all_that_are_not_deleted(open: &impl OpenStore) {
     let engine = open();
     let count = 10_000u32;
     for first in (0..count).step_by(500) {
@@ -193,7 +193,7 @@ pub fn a_long_scan_is_complete(open: &impl OpenStore) {
 }
 
 /// A scan over keys with different prefixes must return all of them, even if the engine uses prefix bloom filters.
-pub fn a_scan_may_cross_key_prefixes_of_any_length(open: &impl OpenStore) {
+pub fn a_scan_across_different_key_prefixes_returns_all_keys(open: &impl OpenStore) {
     let engine = open();
     let key = |prefix: u8, length: usize| [&[prefix; 12][..], &vec![7; length]].concat();
     let mut expected = Vec::new();
@@ -292,10 +292,10 @@ pub fn a_snapshot_does_not_change(open: &impl OpenStore) {
     engine.sync().unwrap();
 
     let old = [(&b"changed"[..], &b"old"[..]), (b"deleted", b"old"), (b"in a deleted range", b"old")];
-    assert_pairs(before.scan(Family::State, range(b"", b"\xff")), &old);
+    assert_scan_returns(before.scan(Family::State, range(b"", b"\xff")), &old);
     assert_eq!(before.get(Family::State, b"added").unwrap(), None);
     assert_eq!(before.get(Family::State, b"changed").unwrap().unwrap(), "old");
-    assert_pairs(after.scan(Family::State, range(b"", b"\xff")), &[(b"added", b"new"), (b"changed", b"new")]);
+    assert_scan_returns(after.scan(Family::State, range(b"", b"\xff")), &[(b"added", b"new"), (b"changed", b"new")]);
     assert_eq!(after.get(Family::State, b"deleted").unwrap(), None);
     assert_eq!(engine.scan(Family::State, range(b"", b"\xff")).count(), 0);
 
@@ -303,7 +303,7 @@ pub fn a_snapshot_does_not_change(open: &impl OpenStore) {
     assert_eq!(after.get(Family::State, b"changed").unwrap().unwrap(), "new");
 }
 
-pub fn a_snapshot_outlives_the_caller_s_engine(open: &impl OpenStore) {
+pub fn a_snapshot_stays_readable_after_its_engine_handle_is_dropped(open: &impl OpenStore) {
     let engine = open();
     write(&*engine, |batch| batch.put(Family::State, b"key", b"value"));
     let snapshot = engine.snapshot();
@@ -420,7 +420,7 @@ fn keys(scan: Pairs<'_>) -> Vec<Bytes> {
     scan.map(|pair| pair.unwrap().0).collect()
 }
 
-fn assert_pairs(scan: Pairs<'_>, expected: &[(&[u8], &[u8])]) {
+fn assert_scan_returns(scan: Pairs<'_>, expected: &[(&[u8], &[u8])]) {
     let scanned = pairs(scan);
     let scanned: Vec<(&[u8], &[u8])> = scanned.iter().map(|(key, value)| (&key[..], &value[..])).collect();
     assert_eq!(scanned, expected);

@@ -39,14 +39,18 @@ impl PeerClocks {
     /// Returns the last clock reading of one node, or `None` if the node has been silent for ten minutes.
     pub fn reading(&self, node: NodeUuid) -> Option<ClockReading> {
         let now = self.clock.monotonic();
-        self.readings.lock().get(&node).copied().filter(|reading| is_fresh(reading, now))
+        self.readings.lock().get(&node).copied().filter(|reading| is_within_max_age(reading, now))
     }
 
     /// Returns the last clock reading of every node, ordered by uuid.
     pub fn readings(&self) -> Vec<(NodeUuid, ClockReading)> {
         let now = self.clock.monotonic();
         let readings = self.readings.lock();
-        readings.iter().filter(|(_, reading)| is_fresh(reading, now)).map(|(node, reading)| (*node, *reading)).collect()
+        readings
+            .iter()
+            .filter(|(_, reading)| is_within_max_age(reading, now))
+            .map(|(node, reading)| (*node, *reading))
+            .collect()
     }
 
     /// Returns this node's wall clock time, to send to peers.
@@ -54,15 +58,15 @@ impl PeerClocks {
         self.clock.wall()
     }
 
-    pub(crate) fn record_clock(&self, node: NodeUuid, wall: Timestamp) {
+    pub(crate) fn record_peer_clock(&self, node: NodeUuid, wall: Timestamp) {
         let heard = self.clock.monotonic();
         let mut readings = self.readings.lock();
-        readings.retain(|_, reading| is_fresh(reading, heard));
+        readings.retain(|_, reading| is_within_max_age(reading, heard));
         readings.insert(node, ClockReading { wall, heard });
     }
 }
 
-fn is_fresh(reading: &ClockReading, now: Duration) -> bool {
+fn is_within_max_age(reading: &ClockReading, now: Duration) -> bool {
     now.saturating_sub(reading.heard) <= MAX_READING_AGE
 }
 
@@ -92,7 +96,7 @@ mod tests {
         let hands = Arc::new(FakeClock { wall: AtomicU64::new(10_000), monotonic: AtomicU64::new(5) });
         let clocks = PeerClocks::new(hands.clone());
         let node = NodeUuid([1; 16]);
-        clocks.record_clock(node, Timestamp(7_500));
+        clocks.record_peer_clock(node, Timestamp(7_500));
         hands.wall.store(99_999_999, Ordering::Relaxed);
         assert_eq!(
             clocks.reading(node),

@@ -93,7 +93,7 @@ pub(crate) fn pack<T>(
     let mut next = Some(first);
     while let Some(element) = next {
         if let Some(frame) = into_frame(element) {
-            bytes += frame_bytes(&frame);
+            bytes += max_encoded_frame_bytes(&frame);
             frames.push(frame);
         }
         next = if bytes < limit { queue.try_recv().ok() } else { None };
@@ -102,7 +102,7 @@ pub(crate) fn pack<T>(
 }
 
 /// An upper bound of the frame's encoded size.
-fn frame_bytes(frame: &PeerFrame) -> usize {
+fn max_encoded_frame_bytes(frame: &PeerFrame) -> usize {
     FRAME_OVERHEAD_BYTES
         + match &frame.content {
             Some(Content::Body(body)) => body.len(),

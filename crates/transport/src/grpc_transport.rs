@@ -96,7 +96,7 @@ impl GrpcTransport {
                     let mut lanes = all.lock();
                     // Remove the stream to this peer only if its queue of calls is empty. `enqueue` adds calls while
                     // holding the `lanes` lock, so no call can be added between this check and the removal.
-                    if link.is_finished() {
+                    if link.has_no_work_left() {
                         lanes.remove(&key);
                         return;
                     }

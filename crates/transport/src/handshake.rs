@@ -68,7 +68,7 @@ impl LocalIdentity {
     /// this node. Returns the caller's id and the kind of traffic on the stream: control, data or snapshot.
     pub(crate) fn accept(&self, hello: &PeerHello) -> Result<(NodeUuid, Lane), HandshakeError> {
         let caller = self.check_hello_fields(hello)?;
-        match optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {
+        match parse_optional_uuid(&hello.expected_node_uuid, "expected_node_uuid")? {
             Some(expected) if expected != self.node.0 => {
                 return Err(HandshakeError::Node { expected: NodeUuid(expected), found: self.node });
             }
@@ -94,12 +94,13 @@ impl LocalIdentity {
         if !is_same_secret(&self.cluster_proof, &hello.cluster_proof) {
             return Err(HandshakeError::Token);
         }
-        if let (Some(ours), Some(theirs)) = (self.cluster.get(), optional_uuid(&hello.cluster_uuid, "cluster_uuid")?)
+        if let (Some(ours), Some(theirs)) =
+            (self.cluster.get(), parse_optional_uuid(&hello.cluster_uuid, "cluster_uuid")?)
             && ours.0 != theirs
         {
             return Err(HandshakeError::Cluster { ours: *ours, theirs: ClusterUuid(theirs) });
         }
-        let node = optional_uuid(&hello.node_uuid, "node_uuid")?.ok_or(HandshakeError::Malformed("node_uuid"))?;
+        let node = parse_optional_uuid(&hello.node_uuid, "node_uuid")?.ok_or(HandshakeError::Malformed("node_uuid"))?;
         Ok(NodeUuid(node))
     }
 }
@@ -143,7 +144,7 @@ fn is_same_secret(ours: &[u8; 32], theirs: &[u8]) -> bool {
     ours.len() == theirs.len() && ours.iter().zip(theirs).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }
 
-fn optional_uuid(bytes: &[u8], field: &'static str) -> Result<Option<[u8; 16]>, HandshakeError> {
+fn parse_optional_uuid(bytes: &[u8], field: &'static str) -> Result<Option<[u8; 16]>, HandshakeError> {
     if bytes.is_empty() {
         return Ok(None);
     }

@@ -97,7 +97,7 @@ impl Link {
     }
 
     /// True if the stream's task can end: the transport has stopped, or no call is queued.
-    pub fn is_finished(&self) -> bool {
+    pub fn has_no_work_left(&self) -> bool {
         self.context.cancelled.is_cancelled() || self.queue.is_empty()
     }
 
@@ -115,13 +115,13 @@ impl Link {
                 Err(reason) => reason,
             };
             tracing::debug!(address = self.target.address, lane = ?self.lane, %reason, "peer lane is down");
-            self.fail_queued(reason);
+            self.mark_down_and_fail_queued_calls(reason);
             sleep(pause).await;
             pause = (pause * 2).min(longest);
         }
     }
 
-    fn fail_queued(&mut self, reason: PeerError) {
+    fn mark_down_and_fail_queued_calls(&mut self, reason: PeerError) {
         // Mark the stream as down first, so that new calls are rejected while the queue is drained.
         *self.state.down.lock() = Some(reason.clone());
         while let Ok(outgoing) = self.queue.try_recv() {
@@ -211,7 +211,7 @@ struct PeerConnection {
 impl PeerConnection {
     fn record_clock(&self, clock: Option<PeerClock>, clocks: &PeerClocks) {
         if let Some(clock) = clock {
-            clocks.record_clock(self.peer, Timestamp(clock.wall_ms));
+            clocks.record_peer_clock(self.peer, Timestamp(clock.wall_ms));
         }
     }
 }
@@ -266,7 +266,7 @@ async fn receive_answers(
             Err(status) => return status,
         };
         if let Some(clock) = message.clock {
-            clocks.record_clock(peer, Timestamp(clock.wall_ms));
+            clocks.record_peer_clock(peer, Timestamp(clock.wall_ms));
         }
         for frame in message.frames {
             pending.answer(frame);

@@ -75,7 +75,7 @@ impl PeerMux {
             tracing::warn!(%refusal, "refused a peer");
         })?;
         if let Some(clock) = first.clock {
-            self.context.clocks.record_clock(accepted.0, Timestamp(clock.wall_ms));
+            self.context.clocks.record_peer_clock(accepted.0, Timestamp(clock.wall_ms));
         }
         Ok(accepted)
     }
@@ -106,7 +106,7 @@ impl PeerStream {
     async fn receive(&self, mut inbound: Streaming<MuxMessage>, dispatcher: Dispatcher) {
         while let Ok(Some(message)) = inbound.message().await {
             if let Some(clock) = message.clock {
-                self.context.clocks.record_clock(self.peer, Timestamp(clock.wall_ms));
+                self.context.clocks.record_peer_clock(self.peer, Timestamp(clock.wall_ms));
             }
             for frame in message.frames {
                 dispatcher.accept(frame).await;

@@ -78,10 +78,10 @@ struct Node {
 impl Node {
     async fn start(node: NodeUuid, wall_ms: u64, options: PeerTransportOptions) -> Node {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        Node::start_on(listener, LocalIdentity::new(node, TOKEN, None), wall_ms, options).await
+        Node::start_on_listener(listener, LocalIdentity::new(node, TOKEN, None), wall_ms, options).await
     }
 
-    async fn start_on(
+    async fn start_on_listener(
         listener: TcpListener,
         identity: Arc<LocalIdentity>,
         wall_ms: u64,
@@ -210,14 +210,14 @@ async fn call_from_a_node_of_another_cluster_is_refused() {
     let bob = Node::start(BOB, 0, PeerTransportOptions::default()).await;
     let listen = || async { TcpListener::bind("127.0.0.1:0").await.unwrap() };
     let stranger = LocalIdentity::new(ANN, [8; 32], None);
-    let stranger = Node::start_on(listen().await, stranger, 0, PeerTransportOptions::default()).await;
+    let stranger = Node::start_on_listener(listen().await, stranger, 0, PeerTransportOptions::default()).await;
     let refused = stranger.transport.call(bob.at(None), Lane::Control, call(1, "x"), DEADLINE).await;
     assert!(matches!(&refused, Err(PeerError::Refused(reason)) if reason.contains("tokens differ")), "{refused:?}");
 
     let lost = LocalIdentity::new(ANN, TOKEN, Some(ClusterUuid([1; 16])));
-    let lost = Node::start_on(listen().await, lost, 0, PeerTransportOptions::default()).await;
+    let lost = Node::start_on_listener(listen().await, lost, 0, PeerTransportOptions::default()).await;
     let late = LocalIdentity::new(BOB, TOKEN, Some(ClusterUuid([2; 16])));
-    let late = Node::start_on(listen().await, late, 0, PeerTransportOptions::default()).await;
+    let late = Node::start_on_listener(listen().await, late, 0, PeerTransportOptions::default()).await;
     let refused = lost.transport.call(late.at(None), Lane::Control, call(1, "x"), DEADLINE).await;
     assert!(matches!(&refused, Err(PeerError::Refused(reason)) if reason.contains("clusters differ")), "{refused:?}");
 }
@@ -255,7 +255,9 @@ async fn calls_to_a_stopped_peer_fail_fast_and_succeed_after_its_restart() {
     assert!(started.elapsed() < Duration::from_secs(2), "took {:?}", started.elapsed());
 
     let listener = TcpListener::bind(again).await.unwrap();
-    let bob = Node::start_on(listener, LocalIdentity::new(BOB, TOKEN, None), 0, PeerTransportOptions::default()).await;
+    let bob =
+        Node::start_on_listener(listener, LocalIdentity::new(BOB, TOKEN, None), 0, PeerTransportOptions::default())
+            .await;
     let mut answer = Err(PeerError::Busy);
     while answer.is_err() && started.elapsed() < DEADLINE {
         answer = ann.transport.call(target.clone(), Lane::Control, call(1, "back"), DEADLINE).await;

@@ -89,22 +89,22 @@ name!(
     /// The key of an entry in a room's key-value state.
     EntryKey,
     "key",
-    is_key,
+    is_valid_entry_key,
     "must be 1 to 512 bytes of UTF-8 without control characters"
 );
 name!(
     /// A prefix that selects keys in a room's key-value state. The empty prefix matches all keys.
     KeyPrefix,
     "prefix",
-    is_key_prefix,
+    is_valid_key_prefix,
     "must be at most 512 bytes of UTF-8 without control characters"
 );
 
-fn is_key(text: &str) -> bool {
-    !text.is_empty() && is_key_prefix(text)
+fn is_valid_entry_key(text: &str) -> bool {
+    !text.is_empty() && is_valid_key_prefix(text)
 }
 
-fn is_key_prefix(text: &str) -> bool {
+fn is_valid_key_prefix(text: &str) -> bool {
     text.len() <= 512 && !text.contains(char::is_control)
 }
 

@@ -311,7 +311,7 @@ impl Operation {
 
     /// Returns true if the operation certainly created a new revision. Always false for a receive: if the first reply
     /// was lost, the server may repeat that reply with its old revision.
-    pub fn made_a_revision(&self) -> bool {
+    pub fn certainly_created_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,
             (Call::Send { values, .. }, Some(Answer::Sent { duplicates, .. })) => duplicates.len() < values.len(),

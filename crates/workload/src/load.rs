@@ -210,7 +210,7 @@ impl Workload {
         let people = [actor(self), actor(self), actor(self), actor(self), actor(self), actor(self), actor(self)];
         let [posting, calling, sending, consuming, idling, editing, typing] = people;
         self.actors.spawn(poster::post_in_session(posting));
-        self.actors.spawn(poster::post_by_calls(calling));
+        self.actors.spawn(poster::post_by_unary_calls(calling));
         self.actors.spawn(sender::send(sending));
         self.actors.spawn(consumer::consume(consuming));
         self.actors.spawn(consumer::consume(idling));
@@ -220,10 +220,10 @@ impl Workload {
         self.actors.spawn(editor::edit(editing));
         self.actors.spawn(editor::edit(typing));
         self.actors.spawn(reader::read(actor(self)));
-        self.followers.push(tokio::spawn(listeners::follow_stream(actor(self))));
-        self.followers.push(tokio::spawn(listeners::follow_in_session(actor(self))));
+        self.followers.push(tokio::spawn(listeners::follow_message_log_by_stream(actor(self))));
+        self.followers.push(tokio::spawn(listeners::follow_message_log_in_session(actor(self))));
         for document in 0..DOCUMENTS {
-            self.copies.push(tokio::spawn(listeners::keep_open(actor(self), document)));
+            self.copies.push(tokio::spawn(listeners::keep_document_open(actor(self), document)));
         }
     }
 
@@ -238,7 +238,7 @@ impl Workload {
     }
 
     fn actor(&self, room: usize, stopped: &watch::Receiver<bool>) -> Actor {
-        let number = self.recorder.next_actor();
+        let number = self.recorder.allocate_actor_number();
         Actor {
             number,
             room,

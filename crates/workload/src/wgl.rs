@@ -83,7 +83,7 @@ impl Events {
         }
     }
 
-    fn put_back(&mut self, place: usize) {
+    fn reinsert_event(&mut self, place: usize) {
         let Event { before, after, .. } = self.0[place];
         self.0[before].after = place;
         if after < self.0.len() {
@@ -121,8 +121,8 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
             state = before;
             ordered[operation / 64] &= !(1 << (operation % 64));
             known_ordered -= usize::from(history[operation].returned.is_some());
-            events.put_back(returns[operation]);
-            events.put_back(call);
+            events.reinsert_event(returns[operation]);
+            events.reinsert_event(call);
             place = events.0[call].after;
             continue;
         }
@@ -175,7 +175,7 @@ mod tests {
         }
     }
 
-    fn order_of(history: &[(u64, u64, Do)]) -> Order {
+    fn linearize_register_history(history: &[(u64, u64, Do)]) -> Order {
         let timed = |(invoked, returned, operation): &(u64, u64, Do)| Timed {
             invoked: *invoked,
             returned: (*returned > 0).then_some(*returned),
@@ -186,28 +186,37 @@ mod tests {
 
     #[test]
     fn linearizable_history_is_accepted() {
-        assert_eq!(order_of(&[]), Order::Exists);
-        assert_eq!(order_of(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
+        assert_eq!(linearize_register_history(&[]), Order::Exists);
+        assert_eq!(linearize_register_history(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(1))]), Order::Exists);
         // Concurrent operations may take effect in either order: here the write takes effect between the two reads.
-        assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]), Order::Exists);
-        assert_eq!(order_of(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]), Order::Exists);
+        assert_eq!(
+            linearize_register_history(&[(1, 9, Do::Set(1)), (2, 3, Do::Read(0)), (4, 5, Do::Read(1))]),
+            Order::Exists
+        );
+        assert_eq!(
+            linearize_register_history(&[(1, 9, Do::Set(1)), (2, 8, Do::Set(2)), (10, 11, Do::Read(1))]),
+            Order::Exists
+        );
     }
 
     #[test]
     fn read_of_an_overwritten_value_is_not_linearizable() {
-        assert_eq!(order_of(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(0))]), Order::None { ordered: 1 });
+        assert_eq!(linearize_register_history(&[(1, 2, Do::Set(1)), (3, 4, Do::Read(0))]), Order::None { ordered: 1 });
         let back = [(1, 9, Do::Set(1)), (2, 3, Do::Read(1)), (4, 5, Do::Read(0))];
-        assert!(matches!(order_of(&back), Order::None { .. }));
+        assert!(matches!(linearize_register_history(&back), Order::None { .. }));
         let twice = [(1, 2, Do::Set(1)), (3, 4, Do::Set(2)), (5, 9, Do::Read(2)), (6, 8, Do::Read(1))];
-        assert!(matches!(order_of(&twice), Order::None { .. }));
+        assert!(matches!(linearize_register_history(&twice), Order::None { .. }));
     }
 
     #[test]
     fn write_with_unknown_outcome_may_take_effect_late_or_never() {
-        assert_eq!(order_of(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0)), (5, 6, Do::Read(1))]), Order::Exists);
-        assert_eq!(order_of(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
+        assert_eq!(
+            linearize_register_history(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0)), (5, 6, Do::Read(1))]),
+            Order::Exists
+        );
+        assert_eq!(linearize_register_history(&[(1, 0, Do::Set(1)), (3, 4, Do::Read(0))]), Order::Exists);
         let back = [(1, 0, Do::Set(1)), (3, 4, Do::Read(1)), (5, 6, Do::Read(0))];
-        assert!(matches!(order_of(&back), Order::None { .. }));
+        assert!(matches!(linearize_register_history(&back), Order::None { .. }));
     }
 
     #[test]
@@ -216,6 +225,6 @@ mod tests {
         // read.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));
-        assert_eq!(order_of(&history), Order::TooHard);
+        assert_eq!(linearize_register_history(&history), Order::TooHard);
     }
 }

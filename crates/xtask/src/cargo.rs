@@ -108,19 +108,19 @@ impl Cargo {
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
         let cargo = Cargo { root, target, compilers: setup::compilers() };
-        checkout::claim(&cargo.root, &cargo.simulation_target())?;
+        checkout::claim(&cargo.root, &cargo.simulation_target_directory())?;
         Ok(cargo)
     }
 
     /// Records which sources were built, so that another checkout can reuse the artifacts.
     pub fn remember(&self) -> Result<()> {
         checkout::remember(&self.root, &self.target)?;
-        checkout::remember(&self.root, &self.simulation_target())
+        checkout::remember(&self.root, &self.simulation_target_directory())
     }
 
     /// Ensures that there is enough disk space for a full build.
     pub fn ensure_disk_space(&self) -> Result<()> {
-        space::make(&[&self.target, &self.simulation_target()])
+        space::make(&[&self.target, &self.simulation_target_directory()])
     }
 
     pub fn root(&self) -> &Path {
@@ -172,16 +172,16 @@ impl Cargo {
     pub fn simulation(&self, subcommand: &str) -> Command {
         let mut command = self.command_with_options(&quick_build_options("simulation"), subcommand);
         command.args(["--profile", "simulation", "-p", SIMULATION, "--features", "inject", "--locked"]);
-        command.env("RUSTFLAGS", SIMULATION_FLAGS).env("CARGO_TARGET_DIR", self.simulation_target());
+        command.env("RUSTFLAGS", SIMULATION_FLAGS).env("CARGO_TARGET_DIR", self.simulation_target_directory());
         command
     }
 
     /// Returns the path at which a simulation binary is built.
     pub fn simulation_binary(&self, name: &str) -> PathBuf {
-        self.simulation_target().join("simulation").join(name)
+        self.simulation_target_directory().join("simulation").join(name)
     }
 
-    fn simulation_target(&self) -> PathBuf {
+    fn simulation_target_directory(&self) -> PathBuf {
         self.target.with_file_name("simulation")
     }
 

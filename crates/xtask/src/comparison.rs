@@ -62,9 +62,9 @@ impl Peer {
 /// Builds the comparison benchmark and replaces this process with it, passing on `arguments`.
 pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> {
     let brought = match peer {
-        Peer::Nats => Some(("CONCLAVE_NATS_SERVER", nats_server(cargo)?)),
+        Peer::Nats => Some(("CONCLAVE_NATS_SERVER", build_nats_server_if_missing(cargo)?)),
         Peer::RabbitMq => None,
-        Peer::Yjs => Some((YJS_SERVERS.variable, yjs_servers(cargo)?)),
+        Peer::Yjs => Some((YJS_SERVERS.variable, install_yjs_servers(cargo)?)),
         Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
     };
     let product = cargo.build_conclave_binary()?;
@@ -81,7 +81,7 @@ fn etcd_server() -> Result<PathBuf> {
     }
 }
 
-fn yjs_servers(cargo: &Cargo) -> Result<PathBuf> {
+fn install_yjs_servers(cargo: &Cargo) -> Result<PathBuf> {
     if !packages::has_node() {
         bail!("the comparison with servers of Yjs installs them with npm: put Node and npm on the path");
     }
@@ -89,7 +89,7 @@ fn yjs_servers(cargo: &Cargo) -> Result<PathBuf> {
 }
 
 /// Returns the path of the pinned NATS server, building it if needed.
-fn nats_server(cargo: &Cargo) -> Result<PathBuf> {
+fn build_nats_server_if_missing(cargo: &Cargo) -> Result<PathBuf> {
     let pin = cargo.root().join(PIN);
     let pinned = std::fs::read_to_string(pin.join("go.mod")).context("cannot read the pin")?;
     let version = pinned_version(&pinned).with_context(|| format!("{PIN}/go.mod names no version of {MODULE}"))?;

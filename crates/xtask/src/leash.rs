@@ -41,7 +41,7 @@ pub fn leashed(command: &Command) -> Command {
 #[expect(clippy::disallowed_methods, reason = "a task program of its own, with nobody above it to give it threads")]
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let (program, arguments) = arguments.split_first().context("no program was given")?;
-    thread::spawn(kill_group_when_stdin_closes);
+    thread::spawn(kill_process_group_when_stdin_closes);
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stderr(io::stdout());
     let status = command.status().with_context(|| format!("cannot start {program}"))?;
@@ -51,7 +51,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
     }
 }
 
-fn kill_group_when_stdin_closes() {
+fn kill_process_group_when_stdin_closes() {
     // The parent xtask process never writes to the watchdog's stdin. `io::copy` therefore blocks until the parent exits
     // and the pipe closes.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());

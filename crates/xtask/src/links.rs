@@ -24,7 +24,7 @@ pub fn broken(root: &Path) -> Result<Vec<String>> {
 /// Returns the targets of `[text](target)` links, except external URLs and links in code blocks.
 fn local_links(text: &str) -> Vec<&str> {
     let mut links = Vec::new();
-    for line in prose_lines(text) {
+    for line in lines_outside_code_blocks(text) {
         let mut rest = line;
         while let Some((_, after)) = rest.split_once("](") {
             let Some((target, behind)) = after.split_once(')') else { break };
@@ -38,7 +38,7 @@ fn local_links(text: &str) -> Vec<&str> {
     links
 }
 
-fn prose_lines(text: &str) -> impl Iterator<Item = &str> {
+fn lines_outside_code_blocks(text: &str) -> impl Iterator<Item = &str> {
     let mut in_code = false;
     text.lines().filter(move |line| {
         let fence = line.trim_start().starts_with("```");
@@ -60,7 +60,9 @@ fn resolves(file: &Path, text: &str, link: &str) -> bool {
 }
 
 fn has_heading(text: &str, wanted: &str) -> bool {
-    prose_lines(text).filter(|line| line.starts_with('#')).any(|line| anchor(line.trim_start_matches('#')) == wanted)
+    lines_outside_code_blocks(text)
+        .filter(|line| line.starts_with('#'))
+        .any(|line| anchor(line.trim_start_matches('#')) == wanted)
 }
 
 /// Converts a heading to its anchor as GitHub does: lower case, hyphens for spaces, other punctuation removed.

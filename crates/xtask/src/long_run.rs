@@ -21,7 +21,7 @@ const REPORT: &str = "CONCLAVE_REPORT";
 
 /// Configuration of one long run.
 #[derive(Debug)]
-pub struct LongRun<'a> {
+pub struct LongTestRunOptions<'a> {
     /// Title and file name of the report.
     pub title: &'a str,
     /// True if the suite starts the `conclave` binary.
@@ -39,7 +39,7 @@ pub struct LongRun<'a> {
 }
 
 /// Builds what the run needs, runs it, and overwrites `tests/reports/<title>.md`.
-pub fn run(cargo: &Cargo, run: &LongRun<'_>) -> Result<ExitCode> {
+pub fn run(cargo: &Cargo, run: &LongTestRunOptions<'_>) -> Result<ExitCode> {
     let commit = commit(cargo.root())?;
     let product = if run.needs_product { Some(cargo.build_conclave_binary()?) } else { None };
     let test = cargo.build_test(run.package, run.target)?;
@@ -68,7 +68,13 @@ pub fn run(cargo: &Cargo, run: &LongRun<'_>) -> Result<ExitCode> {
     Ok(if verdict == "passed" { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn write(root: &Path, run: &LongRun<'_>, counted: &Path, facts: &[(&str, &str)], took: Duration) -> Result<PathBuf> {
+fn write(
+    root: &Path,
+    run: &LongTestRunOptions<'_>,
+    counted: &Path,
+    facts: &[(&str, &str)],
+    took: Duration,
+) -> Result<PathBuf> {
     let date = printed(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
     let body = std::fs::read_to_string(counted).unwrap_or_else(|_| "It ended before it counted anything.\n".to_owned());
     // Ignore errors: the file is in the temporary folder and may already be deleted.

@@ -103,7 +103,7 @@ impl Pins {
         if self.files.contains(&REQUIREMENTS)
             && on_path("python3")
             && !folder.join("venv").is_dir()
-            && let Err(error) = install_python(&folder)
+            && let Err(error) = install_python_packages(&folder)
         {
             eprintln!("Python packages cannot be installed: {error:#}");
         }
@@ -115,7 +115,7 @@ pub fn has_node() -> bool {
     on_path("node") && on_path("npm")
 }
 
-fn install_python(folder: &Path) -> Result<()> {
+fn install_python_packages(folder: &Path) -> Result<()> {
     download(folder, "python3", &["-m", "venv", "--clear", "venv.next"])?;
     let python = folder.join("venv.next/bin/python3").display().to_string();
     download(folder, &python, &["-m", "pip", "install", "--disable-pip-version-check", "-r", REQUIREMENTS])?;

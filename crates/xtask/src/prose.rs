@@ -52,7 +52,7 @@ impl Source {
             index += block.len();
             let Some(marker) = marker(block[0]) else { continue };
             let prose: Vec<&str> =
-                prose_lines_only(block.iter().map(|line| line[marker.len()..].trim())).flatten().collect();
+                mask_non_prose_lines(block.iter().map(|line| line[marker.len()..].trim())).flatten().collect();
             let code = lines[index..].iter().find(|line| !line.starts_with("#[")).filter(|_| marker != "//!");
             comments.push(Passage {
                 line,
@@ -66,7 +66,7 @@ impl Source {
 
     fn paragraphs(&self) -> Vec<Passage> {
         let (mut paragraphs, mut heading) = (Vec::new(), "");
-        for (index, text) in prose_lines_only(self.text.lines().map(str::trim)).enumerate() {
+        for (index, text) in mask_non_prose_lines(self.text.lines().map(str::trim)).enumerate() {
             match text {
                 Some(text) if text.starts_with('#') => heading = text,
                 Some(text) => {
@@ -85,7 +85,7 @@ fn marker(line: &str) -> Option<&'static str> {
 }
 
 /// Yields one element per line: `None` for empty lines, tables, pictures and fenced code.
-fn prose_lines_only<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item = Option<&'a str>> {
+fn mask_non_prose_lines<'a>(lines: impl Iterator<Item = &'a str>) -> impl Iterator<Item = Option<&'a str>> {
     let mut in_code = false;
     lines.map(move |line| {
         let is_fence = line.starts_with("```");

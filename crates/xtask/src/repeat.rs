@@ -15,7 +15,7 @@ use crate::bounded::{self, End};
 use crate::cargo::Cargo;
 use crate::mutations;
 use crate::tally::Tally;
-use crate::test_run::{Binaries, PROCESS_SUITE_LIMIT, reason, suite_dependencies, test_command};
+use crate::test_run::{Binaries, PROCESS_SUITE_LIMIT, prepare_suite_dependencies, reason, test_command};
 
 const USAGE: &str = "repeat <suite> [--times N] [filter]";
 const DEFAULT_TIMES: u64 = 10;
@@ -48,7 +48,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (product, suite) = cargo.build_suite(&wanted.suite)?;
     let binaries = Binaries { product: Some(&product), faults: faults.as_deref() };
     let mut command = test_command(&suite, binaries, &wanted.filters);
-    command.envs(suite_dependencies(cargo));
+    command.envs(prepare_suite_dependencies(cargo));
 
     let output = std::env::temp_dir().join(format!("conclave-{}-{}.txt", wanted.suite, std::process::id()));
     println!("each run writes to {}", output.display());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::{Cargo, SUITES};
-use crate::long_run::{self, LongRun};
+use crate::long_run::{self, LongTestRunOptions};
 
 /// A test suite whose amount of work, such as the number of power cuts, is given on the command line.
 struct Suite {
@@ -61,12 +61,12 @@ const AROUND_TORTURE: Duration = Duration::from_secs(600);
 
 /// `cargo xtask torture --minutes N --seed S`
 pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let (minutes, seed) = minutes_and_seed(TORTURE_MINUTES, arguments)?;
+    let (minutes, seed) = parse_minutes_and_seed(TORTURE_MINUTES, arguments)?;
     let lasts = Duration::from_secs(minutes * 60);
     let mut environment = vec![("CONCLAVE_TORTURE_SECONDS", lasts.as_secs().to_string())];
     environment.extend(seed.map(|seed| ("CONCLAVE_SEED", seed.to_string())));
     let seed = seed.map_or_else(String::new, |seed| format!(" --seed {seed}"));
-    let run = LongRun {
+    let run = LongTestRunOptions {
         title: "torture",
         needs_product: true,
         package: SUITES,
@@ -87,12 +87,12 @@ const AROUND_FUZZ: Duration = Duration::from_secs(600);
 
 /// `cargo xtask fuzz --minutes N --seed S`
 pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let (minutes, seed) = minutes_and_seed(FUZZ_MINUTES, arguments)?;
+    let (minutes, seed) = parse_minutes_and_seed(FUZZ_MINUTES, arguments)?;
     // Without `--seed`, derive the seed from the current time, so that this run tries new inputs. `cargo xtask test`
     // already covers the low seed numbers.
     let seed = seed.map_or_else(seed_from_current_time, Ok)?;
     let lasts = Duration::from_secs(minutes * 60);
-    let run = LongRun {
+    let run = LongTestRunOptions {
         title: "fuzz",
         needs_product: false,
         package: "conclave-fuzz",
@@ -111,7 +111,7 @@ fn seed_from_current_time() -> Result<u64> {
 }
 
 /// Parses `--minutes` and `--seed`. Returns `None` for the seed if `--seed` is not given.
-fn minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u64>)> {
+fn parse_minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u64>)> {
     let (mut minutes, mut seed) = (minutes, None);
     let mut rest = arguments;
     while let [flag, value, behind @ ..] = rest {
@@ -130,7 +130,7 @@ fn minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u
 
 fn run(cargo: &Cargo, suite: &Suite, arguments: &[String]) -> Result<ExitCode> {
     let size = number(suite.flag, suite.default, arguments)?;
-    let run = LongRun {
+    let run = LongTestRunOptions {
         title: suite.title,
         needs_product: true,
         package: SUITES,
@@ -175,7 +175,7 @@ mod tests {
     fn minutes_and_seed_flags_are_optional_and_validated() {
         let read = |arguments: &[&str]| {
             let arguments: Vec<String> = arguments.iter().map(|word| (*word).to_owned()).collect();
-            minutes_and_seed(20, &arguments)
+            parse_minutes_and_seed(20, &arguments)
         };
         assert_eq!(read(&[]).unwrap(), (20, None));
         assert_eq!(read(&["--seed", "7", "--minutes", "3"]).unwrap(), (3, Some(7)));

@@ -217,7 +217,7 @@ fn has_libclang() -> bool {
     let named = std::env::var_os("LIBCLANG_PATH").map(PathBuf::from);
     let usual = ["/usr/lib", "/usr/lib64", "/usr/local/lib", "/usr/local/lib64", "/lib"].map(PathBuf::from);
     let deeper = folders_in(Path::new("/usr/lib")).into_iter().flat_map(|folder| [folder.join("lib"), folder]);
-    named.into_iter().chain(usual).chain(deeper).any(|folder| holds_libclang(&folder))
+    named.into_iter().chain(usual).chain(deeper).any(|folder| folder_contains_libclang(&folder))
 }
 
 /// True if protoc and the well-known protos, which are a separate package, are installed.
@@ -227,7 +227,7 @@ fn has_protoc() -> bool {
     protoc.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
-fn holds_libclang(folder: &Path) -> bool {
+fn folder_contains_libclang(folder: &Path) -> bool {
     let Ok(entries) = std::fs::read_dir(folder) else { return folder.is_file() && is_libclang(folder) };
     entries.flatten().any(|entry| is_libclang(&entry.path()))
 }

@@ -61,7 +61,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     cargo.ensure_disk_space()?;
     let mut run = Run { cargo, filters, deadline, tally: Tally::default(), failures: Vec::new() };
     run.layering()?;
-    run.pure_crates()?;
+    run.run_pure_crate_tests()?;
     run.simulation()?;
     // Build the fault-injection binary first and the normal binary last, because both builds write to the same path.
     if let Some(faults) = run.build(Build::Faults)?
@@ -91,7 +91,7 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn pure_crates(&mut self) -> Result<()> {
+    fn run_pure_crate_tests(&mut self) -> Result<()> {
         let mut command = self.cargo.command("test");
         command.args(["--release", "--locked"]);
         for name in layering::PURE {
@@ -148,7 +148,7 @@ impl Run<'_> {
 
     fn executables(&mut self, product: &Artifacts, faults: &Artifacts) -> Result<()> {
         let binaries = Binaries { product: product.binary("conclave"), faults: faults.binary("conclave") };
-        let suite_dependencies = suite_dependencies(self.cargo);
+        let suite_dependencies = prepare_suite_dependencies(self.cargo);
         let mut tests: Vec<&TestExecutable> =
             product.tests.iter().filter(|test| !layering::PURE.contains(&test.package.as_str())).collect();
         tests.sort_by_key(|test| (test.package == PROCESS_SUITES, test.package.clone(), test.target.clone()));
@@ -234,7 +234,7 @@ impl Run<'_> {
 
 /// Prepares the suites' external dependencies: packages, clients in other languages, and the first release. Returns
 /// each path with the environment variable that passes it to the tests.
-pub fn suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
+pub fn prepare_suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     let found = |pins: &Pins| Some((pins.variable, pins.found(cargo.root(), &cargo.tools())?));
     let mut suite_dependencies: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
     match clients::built(cargo.root(), &cargo.tools()) {

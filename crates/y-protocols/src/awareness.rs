@@ -3,7 +3,7 @@
 //!
 //! A standard editor sends the states that it receives from other clients back to the server, because single-process
 //! Yjs servers expect this echo. The gateway publishes only the states of the editor's own Yjs clients to the room
-//! ([`LocalStates`]). The gateway remembers the states of other clients ([`RemoteStates`]) for three purposes:
+//! ([`LocalAwarenessStates`]). The gateway remembers the states of other clients ([`RemoteAwarenessStates`]) for three purposes:
 //!
 //! - to recognize and drop the echoed states
 //! - to answer awareness queries
@@ -42,7 +42,7 @@ pub struct Entry {
 }
 
 impl Entry {
-    fn has_gone(&self) -> bool {
+    fn client_has_left(&self) -> bool {
         self.state == GONE
     }
 
@@ -50,7 +50,7 @@ impl Entry {
     /// always wins. At an equal clock, the entry wins only if it says that the client has left.
     fn supersedes(&self, known: Option<&(u64, String)>) -> bool {
         known.is_none_or(|(clock, state)| {
-            self.clock > *clock || (self.clock == *clock && self.has_gone() && state != GONE)
+            self.clock > *clock || (self.clock == *clock && self.client_has_left() && state != GONE)
         })
     }
 }
@@ -81,13 +81,13 @@ pub fn encode<'a>(entries: impl ExactSizeIterator<Item = (u64, u64, &'a str)>) -
     bytes
 }
 
-fn encode_all(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
+fn encode_client_states(clients: &BTreeMap<u64, (u64, String)>) -> Vec<u8> {
     encode(clients.iter().map(|(client, (clock, state))| (*client, *clock, state.as_str())))
 }
 
 /// The awareness states of other clients, and the session (`source`) that published each of them.
 #[derive(Debug, Default)]
-pub struct RemoteStates {
+pub struct RemoteAwarenessStates {
     /// Awareness clock and JSON state of each Yjs client. An empty string replaces a state that would push the total
     /// size over `MAX_KEPT_BYTES`.
     clients: BTreeMap<u64, (u64, String)>,
@@ -97,7 +97,7 @@ pub struct RemoteStates {
     sources: BTreeMap<u64, Vec<u64>>,
 }
 
-impl RemoteStates {
+impl RemoteAwarenessStates {
     /// Applies the newest awareness payload of the session `source`. An empty payload means that the session has left.
     /// Returns an awareness update that tells the editor what changed, or `None` if nothing changed.
     pub fn hear(&mut self, source: u64, payload: &[u8]) -> Option<Vec<u8>> {
@@ -130,13 +130,13 @@ impl RemoteStates {
                 news.insert(entry.client, (entry.clock, entry.state));
             }
         }
-        (!news.is_empty()).then(|| encode_all(&news))
+        (!news.is_empty()).then(|| encode_client_states(&news))
     }
 
     fn keep(&mut self, entry: &Entry) {
         self.kept_bytes -= self.clients.get(&entry.client).map_or(0, |(_, state)| state.len());
         let fits = self.kept_bytes + entry.state.len() <= MAX_KEPT_BYTES;
-        let state = if fits || entry.has_gone() { entry.state.clone() } else { String::new() };
+        let state = if fits || entry.client_has_left() { entry.state.clone() } else { String::new() };
         self.kept_bytes += state.len();
         self.clients.insert(entry.client, (entry.clock, state));
     }
@@ -151,7 +151,7 @@ impl RemoteStates {
 
 /// The awareness states of this editor's own clients.
 #[derive(Debug, Default)]
-pub struct LocalStates {
+pub struct LocalAwarenessStates {
     clients: BTreeMap<u64, (u64, String)>,
     /// `Some` while the room has not replied to the last awareness update. `Some(true)` if the editor's awareness state
     /// has changed since that update was sent.
@@ -171,15 +171,15 @@ enum Reduction {
     Told,
 }
 
-impl LocalStates {
+impl LocalAwarenessStates {
     /// Applies an awareness update from the editor. Ignores states of other clients that the editor merely sends back.
     /// Returns true if the editor's own states must be published to the room again.
-    pub fn take(&mut self, update: &[u8], heard: &RemoteStates) -> Result<bool, MessageError> {
+    pub fn take(&mut self, update: &[u8], heard: &RemoteAwarenessStates) -> Result<bool, MessageError> {
         let mut changed = false;
         for entry in decode(update)? {
             let known = self.clients.get(&entry.client);
             let own = known.is_some();
-            if !own && (entry.has_gone() || !entry.supersedes(heard.clients.get(&entry.client))) {
+            if !own && (entry.client_has_left() || !entry.supersedes(heard.clients.get(&entry.client))) {
                 continue;
             }
             // Accept an unchanged awareness clock too, so that a resent state is published again as a heartbeat.
@@ -200,7 +200,7 @@ impl LocalStates {
     /// Returns an awareness update that makes the editor replace its oversized state with the shrunken state. Returns
     /// `Some` at most once per editor. The update has a newer awareness clock, so the editor keeps the shrunken state
     /// until the application sets a new state.
-    pub fn take_reduced(&mut self) -> Option<Vec<u8>> {
+    pub fn take_shrunken_state_update(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
             Reduction::Untold(reduced) => Some(reduced),
@@ -249,7 +249,11 @@ impl LocalStates {
 
     /// Encodes the payload for the room. Empty if all of this editor's clients have left.
     pub fn payload(&self) -> Vec<u8> {
-        if self.clients.values().all(|(_, state)| state == GONE) { Vec::new() } else { encode_all(&self.clients) }
+        if self.clients.values().all(|(_, state)| state == GONE) {
+            Vec::new()
+        } else {
+            encode_client_states(&self.clients)
+        }
     }
 }
 
@@ -279,7 +283,7 @@ mod tests {
 
     #[test]
     fn remote_states_and_removals_are_sent_to_the_editor_once() {
-        let mut heard = RemoteStates::default();
+        let mut heard = RemoteAwarenessStates::default();
         assert_eq!(told(heard.hear(1, &update(&[(7, 1, "{}")]))), [(7, 1, "{}".to_owned())]);
         assert_eq!(heard.hear(1, &update(&[(7, 1, "{}")])), None, "told already");
         assert_eq!(told(heard.hear(1, &[])), [(7, 2, "null".to_owned())]);
@@ -290,7 +294,7 @@ mod tests {
 
     #[test]
     fn client_stays_present_when_its_old_session_ends_after_it_reconnected() {
-        let mut heard = RemoteStates::default();
+        let mut heard = RemoteAwarenessStates::default();
         heard.hear(1, &update(&[(7, 1, "{}")]));
         assert_eq!(told(heard.hear(2, &update(&[(7, 2, "{}")]))), [(7, 2, "{}".to_owned())]);
         assert_eq!(heard.hear(1, &[]), None, "the old socket's end");
@@ -300,16 +304,16 @@ mod tests {
     /// The clock must stop at `MAX_NUMBER`, because an editor drops its connection if it reads a larger number.
     #[test]
     fn awareness_clock_is_not_incremented_beyond_its_maximum() {
-        let mut heard = RemoteStates::default();
+        let mut heard = RemoteAwarenessStates::default();
         heard.hear(1, &update(&[(7, MAX_NUMBER, "{}")]));
         assert_eq!(told(heard.hear(1, &[])), [(7, MAX_NUMBER, "null".to_owned())]);
     }
 
     #[test]
     fn other_clients_states_that_the_editor_sends_back_are_not_published() {
-        let mut heard = RemoteStates::default();
+        let mut heard = RemoteAwarenessStates::default();
         heard.hear(1, &update(&[(7, 4, "{}")]));
-        let mut shown = LocalStates::default();
+        let mut shown = LocalAwarenessStates::default();
         assert_eq!(shown.take(&update(&[(7, 4, "{}")]), &heard), Ok(false));
         assert_eq!(shown.payload(), [] as [u8; 0]);
         assert_eq!(shown.take(&update(&[(7, 4, "{}"), (9, 1, "{}")]), &heard), Ok(true));
@@ -324,10 +328,10 @@ mod tests {
     fn awareness_state_with_a_48_kib_picture_is_not_reduced() {
         let portrait = "x".repeat(48 << 10);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
-        let mut shown = LocalStates::default();
-        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteStates::default()), Ok(true));
+        let mut shown = LocalAwarenessStates::default();
+        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(decode(&shown.payload()).unwrap()[0].state, state);
-        assert_eq!(shown.take_reduced(), None);
+        assert_eq!(shown.take_shrunken_state_update(), None);
     }
 
     #[test]
@@ -335,13 +339,17 @@ mod tests {
         let portrait = "x".repeat(MAX_AWARENESS_BYTES);
         let state = format!(r#"{{"user":{{"name":"ada","portrait":"{portrait}"}}}}"#);
         let rest = r#"{"user":{"name":"ada"}}"#;
-        let mut shown = LocalStates::default();
-        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteStates::default()), Ok(true));
+        let mut shown = LocalAwarenessStates::default();
+        assert_eq!(shown.take(&update(&[(7, 1, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 1, rest.to_owned())]);
-        assert_eq!(told(shown.take_reduced()), [(7, 2, rest.to_owned())], "newer than what the editor has");
-        assert_eq!(shown.take(&update(&[(7, 3, &state)]), &RemoteStates::default()), Ok(true));
+        assert_eq!(
+            told(shown.take_shrunken_state_update()),
+            [(7, 2, rest.to_owned())],
+            "newer than what the editor has"
+        );
+        assert_eq!(shown.take(&update(&[(7, 3, &state)]), &RemoteAwarenessStates::default()), Ok(true));
         assert_eq!(told(Some(shown.payload())), [(7, 3, rest.to_owned())]);
-        assert_eq!(shown.take_reduced(), None);
+        assert_eq!(shown.take_shrunken_state_update(), None);
     }
 
     #[test]
@@ -349,8 +357,8 @@ mod tests {
         let state = format!(r#"{{"name":"ada","portrait":"{}"}}"#, "x".repeat(100));
         let entries: Vec<_> =
             (0..MAX_ENTRIES).map(|client| (MAX_NUMBER - client, MAX_NUMBER, state.as_str())).collect();
-        let mut shown = LocalStates::default();
-        assert_eq!(shown.take(&update(&entries), &RemoteStates::default()), Ok(true));
+        let mut shown = LocalAwarenessStates::default();
+        assert_eq!(shown.take(&update(&entries), &RemoteAwarenessStates::default()), Ok(true));
         assert!(shown.payload().len() <= MAX_AWARENESS_BYTES, "{} bytes", shown.payload().len());
         let all = decode(&shown.payload()).unwrap();
         assert!(all.len() as u64 == MAX_ENTRIES && all.iter().all(|entry| entry.state == r#"{"name":"ada"}"#));
@@ -358,7 +366,7 @@ mod tests {
 
     #[test]
     fn remote_awareness_states_are_stored_up_to_a_size_limit() {
-        let mut heard = RemoteStates::default();
+        let mut heard = RemoteAwarenessStates::default();
         let portrait = format!(r#"{{"portrait":"{}"}}"#, "x".repeat(60 << 10));
         for client in 1..=20 {
             assert!(
@@ -378,9 +386,9 @@ mod tests {
     proptest! {
         #[test]
         fn random_bytes_do_not_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
-            let mut heard = RemoteStates::default();
+            let mut heard = RemoteAwarenessStates::default();
             heard.hear(1, &bytes);
-            let _ = LocalStates::default().take(&bytes, &heard);
+            let _ = LocalAwarenessStates::default().take(&bytes, &heard);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Defines the WebSocket close codes that the gateway sends.
 //!
 //! Codes 4400 to 4499 correspond to the HTTP status with the same last three digits. y-websocket 3.1 and later do not
-//! reconnect after these codes ([`Close::is_final`]). Earlier releases ignore the code and reconnect at once.
+//! reconnect after these codes ([`Close::is_permanent_failure`]). Earlier releases ignore the code and reconnect at once.
 
 use tonic::Code;
 
@@ -47,7 +47,7 @@ impl Close {
     }
 
     /// True if reconnecting with the same URL and token cannot succeed.
-    pub fn is_final(&self) -> bool {
+    pub fn is_permanent_failure(&self) -> bool {
         (4400..4500).contains(&self.code)
     }
 
@@ -72,10 +72,10 @@ mod tests {
     #[test]
     fn only_permanent_errors_map_to_final_close_codes() {
         for code in [Code::InvalidArgument, Code::Unauthenticated, Code::PermissionDenied, Code::NotFound] {
-            assert!(Close::of(code, "").is_final(), "{code:?}");
+            assert!(Close::of(code, "").is_permanent_failure(), "{code:?}");
         }
         for code in [Code::Unavailable, Code::Aborted, Code::ResourceExhausted, Code::Internal, Code::Unknown] {
-            assert!(!Close::of(code, "").is_final(), "{code:?}");
+            assert!(!Close::of(code, "").is_permanent_failure(), "{code:?}");
         }
     }
 

@@ -50,7 +50,7 @@ use conclave_types::limits::{MAX_AWARENESS_BYTES, MAX_UPDATE_BYTES, MAX_UPDATE_C
 use conclave_types::{Clocks, RequiredClock};
 use tonic::Code;
 
-use crate::awareness::{LocalStates, RemoteStates};
+use crate::awareness::{LocalAwarenessStates, RemoteAwarenessStates};
 use crate::message::EMPTY_UPDATE;
 use crate::{Close, Dialect, Message};
 use news::OutgoingUpdates;
@@ -146,8 +146,8 @@ pub struct Editor {
     /// version.
     max_update_bytes: usize,
     news: OutgoingUpdates,
-    heard: RemoteStates,
-    shown: LocalStates,
+    heard: RemoteAwarenessStates,
+    shown: LocalAwarenessStates,
 }
 
 impl Editor {
@@ -171,8 +171,8 @@ impl Editor {
             missing: Vec::new(),
             max_update_bytes: MAX_UPDATE_BYTES,
             news: OutgoingUpdates::new(),
-            heard: RemoteStates::default(),
-            shown: LocalStates::default(),
+            heard: RemoteAwarenessStates::default(),
+            shown: LocalAwarenessStates::default(),
         };
         out.to_editor.extend(editor.options.dialect.authenticated(editor.options.read_only));
         if matches!(editor.options.dialect, Dialect::Hocuspocus { .. }) {
@@ -244,7 +244,7 @@ impl Editor {
 
     /// Raises the maximum update size to `MAX_UPDATE_BYTES`. Call this method once all hosts are upgraded. A session
     /// that began during the upgrade may have been told only the old, lower limit.
-    pub fn set_upgraded(&mut self) {
+    pub fn raise_update_size_limit_after_upgrade(&mut self) {
         self.max_update_bytes = MAX_UPDATE_BYTES;
     }
 
@@ -252,7 +252,7 @@ impl Editor {
     pub fn ping(&mut self, out: &mut Outputs) {
         let is_upgraded = self.max_update_bytes == MAX_UPDATE_BYTES;
         self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
-        self.retry_refused(out);
+        self.ask_editor_to_resend_rejected_updates(out);
         let acknowledged = self.pushes.acknowledge();
         out.to_room.push(ClientFrame { acknowledged, body: Some(Request::Ping(Ping {})), ..Default::default() });
         if self.options.dialect == Dialect::YWebsocket {
@@ -264,15 +264,15 @@ impl Editor {
     /// True if an update queued for the editor is very large. Splitting that update can block [`settle`](Self::settle)
     /// for a tenth of a second.
     pub fn has_large_outgoing_update(&self) -> bool {
-        self.news.is_large()
+        self.news.has_large_queued_update()
     }
 
     /// Sends the buffered updates to the room and to the editor. If many of the room's replies are unacknowledged, also
     /// sends an acknowledgement frame. Call this method after each batch of input.
     pub fn settle(&mut self, out: &mut Outputs) {
         self.push_buffered_updates(out);
-        self.send_updates(out);
-        if self.pushes.owes_acknowledgement() {
+        self.send_queued_updates_to_editor(out);
+        if self.pushes.must_acknowledge_replies() {
             let acknowledged = self.pushes.acknowledge();
             out.to_room.push(ClientFrame { acknowledged, ..Default::default() });
         }
@@ -316,7 +316,7 @@ impl Editor {
     }
 
     /// Asks the editor to resend its rejected updates, if a retry may now succeed and the rate limit allows one.
-    fn retry_refused(&mut self, out: &mut Outputs) {
+    fn ask_editor_to_resend_rejected_updates(&mut self, out: &mut Outputs) {
         // Do not send another sync step 1 while the editor has not answered the previous step 1. The editor's pending
         // sync step 2 will include the rejected updates anyway.
         if self.awaited.is_none() && self.refused.as_mut().is_some_and(Refusal::take_retry_if_due) {
@@ -340,7 +340,7 @@ impl Editor {
             None => {
                 let settled = self.pushes.answered(sequence, refusal, &mut self.room);
                 self.handle_push_outcome(settled, out);
-                self.send_pushes(out);
+                self.send_queued_parts_to_room(out);
             }
             Some(Asked::Document) => {
                 if let Some(status) = refusal {
@@ -366,7 +366,7 @@ impl Editor {
             Some(Kind::DocumentAwareness(awareness)) => {
                 // Send the queued document updates before the awareness update, because a cursor may point into text
                 // that those updates insert.
-                self.send_updates(out);
+                self.send_queued_updates_to_editor(out);
                 let news = self.heard.hear(awareness.source, &awareness.payload);
                 out.to_editor.extend(news.map(|news| self.options.dialect.awareness(&news)));
             }
@@ -383,17 +383,17 @@ impl Editor {
         }
     }
 
-    fn send_updates(&mut self, out: &mut Outputs) {
+    fn send_queued_updates_to_editor(&mut self, out: &mut Outputs) {
         let updates = self.news.tell();
         out.to_editor.extend(updates.iter().map(|update| self.options.dialect.update(update)));
         if self.phase == Phase::Live {
             updates.iter().filter_map(|update| clocks_of(update).ok()).for_each(|clocks| clocks.raise(&mut self.room));
-            self.request_deferred_updates(out);
+            self.resync_if_missing_dependencies_arrived(out);
         }
     }
 
     /// Asks the editor to sync again once the room has received changes that the editor's unsaved updates depend on.
-    fn request_deferred_updates(&mut self, out: &mut Outputs) {
+    fn resync_if_missing_dependencies_arrived(&mut self, out: &mut Outputs) {
         let is_missing =
             |required: &RequiredClock| self.room.get(&required.client).is_none_or(|clock| *clock < required.clock);
         if self.awaited.is_none() && !self.missing.iter().all(is_missing) {
@@ -404,7 +404,7 @@ impl Editor {
     }
 
     fn handle_live_frame(&mut self, live: Live, out: &mut Outputs) {
-        self.send_updates(out);
+        self.send_queued_updates_to_editor(out);
         // Never lower a Yjs clock in `self.room`. The state vector in this `Live` frame may be older than updates that
         // the room has already confirmed.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
@@ -437,7 +437,7 @@ impl Editor {
 
     /// Notifies the editor that its awareness state was reduced to fit the size limit.
     fn report_reduced_awareness(&mut self, out: &mut Outputs) {
-        if let Some(reduced) = self.shown.take_reduced() {
+        if let Some(reduced) = self.shown.take_shrunken_state_update() {
             let reason = format!("awareness over {MAX_AWARENESS_BYTES} bytes is shown without its largest values");
             out.to_editor.extend(self.options.dialect.refused(&reason));
             out.to_editor.push(self.options.dialect.awareness(&reduced));

@@ -103,7 +103,7 @@ impl<'a> Message<'a> {
 
     /// Decodes one Hocuspocus message and the document name that precedes it. A ping or pong applies to the whole
     /// socket and has no document name.
-    pub fn read_named(bytes: &'a [u8]) -> Result<(&'a str, Message<'a>), MessageError> {
+    pub fn read_hocuspocus_message(bytes: &'a [u8]) -> Result<(&'a str, Message<'a>), MessageError> {
         match bytes {
             [only] if u64::from(*only) == kind::PING => return Ok(("", Message::Ping)),
             [only] if u64::from(*only) == kind::PONG => return Ok(("", Message::Pong)),
@@ -261,13 +261,13 @@ mod tests {
         assert_eq!(Message::read(&[0, 2, 2, 0, 0]), Ok(Message::Update(&EMPTY_UPDATE)));
         assert_eq!(Message::read(&[1, 1, 0]), Ok(Message::Awareness(&[0])));
         assert_eq!(Message::read(&[3]), Ok(Message::QueryAwareness));
-        assert_eq!(Message::read_named(&[9]), Ok(("", Message::Ping)));
+        assert_eq!(Message::read_hocuspocus_message(&[9]), Ok(("", Message::Ping)));
         let token = [1, b'd', 2, 0, 3, b'j', b'w', b't', 5, b'4', b'.', b'8', b'.', b'0'];
         let with = |version| Ok(("d", Message::Token(Credentials { token: "jwt", version })));
-        assert_eq!(Message::read_named(&token), with(Some("4.8.0")));
-        assert_eq!(Message::read_named(&token[..8]), with(None), "providers before 4 send no version");
-        assert_eq!(Message::read_named(&[1, b'd', 5, 2, b'h', b'i']), Ok(("d", Message::Stateless("hi"))));
-        assert_eq!(Message::read_named(&[1, b'd', 7]), Ok(("d", Message::Close)));
+        assert_eq!(Message::read_hocuspocus_message(&token), with(Some("4.8.0")));
+        assert_eq!(Message::read_hocuspocus_message(&token[..8]), with(None), "providers before 4 send no version");
+        assert_eq!(Message::read_hocuspocus_message(&[1, b'd', 5, 2, b'h', b'i']), Ok(("d", Message::Stateless("hi"))));
+        assert_eq!(Message::read_hocuspocus_message(&[1, b'd', 7]), Ok(("d", Message::Close)));
     }
 
     #[test]
@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(Message::read(&[0, 2, 9, 0]), Err(MessageError::Truncated));
         assert_eq!(Message::read(&[2, 2, 0]), Err(MessageError::AuthKind(2)));
         assert_eq!(Message::read(&[77]), Err(MessageError::Kind(77)));
-        assert_eq!(Message::read_named(&[1, 0xff, 0]), Err(MessageError::Text));
+        assert_eq!(Message::read_hocuspocus_message(&[1, 0xff, 0]), Err(MessageError::Text));
     }
 
     #[test]
@@ -299,7 +299,7 @@ mod tests {
         #[test]
         fn random_bytes_do_not_cause_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let _ = Message::read(&bytes);
-            let _ = Message::read_named(&bytes);
+            let _ = Message::read_hocuspocus_message(&bytes);
         }
     }
 }

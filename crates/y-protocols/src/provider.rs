@@ -25,7 +25,7 @@ impl Provider {
 
     /// Returns the message that keeps an idle socket open. Every release of the Hocuspocus provider reconnects after 30
     /// seconds without a message.
-    pub fn keep_alive(self) -> Vec<u8> {
+    pub fn keep_alive_message(self) -> Vec<u8> {
         match self {
             Provider::Versioned => vec![PING],
             // Releases 2 and 3 of the Hocuspocus provider throw an exception on a ping. Both releases ignore messages
@@ -36,7 +36,7 @@ impl Provider {
     }
 
     /// Returns the messages that close one document of a socket.
-    pub fn close_document(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
+    pub fn close_document_messages(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
         let denied = || document.denied(&close.reason);
         match self {
             // Release 2 of the Hocuspocus provider throws an exception on a `CLOSE` message, so send only "permission
@@ -51,7 +51,7 @@ impl Provider {
 
     /// Replaces a close code after which the Hocuspocus provider would never reconnect. The provider must reconnect to
     /// fetch a new token.
-    pub fn close_socket(self, close: Close) -> Close {
+    pub fn close_code_that_allows_reconnect(self, close: Close) -> Close {
         match (self, close.code) {
             // Release 2 of the Hocuspocus provider never reconnects after the codes 4401 and 4403, so send `RESET`
             // instead.
@@ -73,26 +73,33 @@ mod tests {
     fn only_provider_4_and_later_gets_ping_and_close_messages() {
         let gone = Close::new(Close::NOT_FOUND, "x");
         let versioned = Provider::of(Some("4.0.0"));
-        assert_eq!(versioned.keep_alive(), [9]);
-        assert_eq!(versioned.close_document(&document(), &gone), [[1, b'd', 7, 1, b'x']]);
+        assert_eq!(versioned.keep_alive_message(), [9]);
+        assert_eq!(versioned.close_document_messages(&document(), &gone), [[1, b'd', 7, 1, b'x']]);
         let unversioned = Provider::of(None);
-        assert_eq!(unversioned.keep_alive(), [0, 1, 1, 0], "awareness of no client, for a document without a name");
-        assert_eq!(unversioned.close_document(&document(), &gone), [document().denied("x")]);
+        assert_eq!(
+            unversioned.keep_alive_message(),
+            [0, 1, 1, 0],
+            "awareness of no client, for a document without a name"
+        );
+        assert_eq!(unversioned.close_document_messages(&document(), &gone), [document().denied("x")]);
     }
 
     #[test]
     fn provider_4_gets_denied_and_close_messages_when_document_access_is_forbidden() {
         let forbidden = Close::new(Close::FORBIDDEN, "x");
-        let told = Provider::Versioned.close_document(&document(), &forbidden);
+        let told = Provider::Versioned.close_document_messages(&document(), &forbidden);
         assert_eq!(told, [document().denied("x"), document().close("x").unwrap()]);
     }
 
     #[test]
     fn expired_token_close_code_lets_every_provider_version_reconnect() {
         let over = || Close::new(Close::UNAUTHENTICATED, "the token is over");
-        assert_eq!(Provider::Versioned.close_socket(over()), over());
-        assert_eq!(Provider::Unversioned.close_socket(over()), Close::new(4205, "the token is over"));
+        assert_eq!(Provider::Versioned.close_code_that_allows_reconnect(over()), over());
+        assert_eq!(
+            Provider::Unversioned.close_code_that_allows_reconnect(over()),
+            Close::new(4205, "the token is over")
+        );
         let restart = || Close::new(Close::RESTART, "");
-        assert_eq!(Provider::Unversioned.close_socket(restart()), restart());
+        assert_eq!(Provider::Unversioned.close_code_that_allows_reconnect(restart()), restart());
     }
 }

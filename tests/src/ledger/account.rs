@@ -95,20 +95,25 @@ pub async fn of_room(client: &Client, book: &SharedBook) -> Result<Account> {
         let book = lock(book);
         (book.room().to_owned(), book.messages.clone(), book.items.clone())
     };
-    let log = eventually("the room's log", || read_log(client, &room)).await?;
+    let log = eventually("the room's log", || read_room_messages(client, &room)).await?;
     let mut account = Account::default();
     drain(client, book, &mut account).await?;
     let book = lock(book);
     account.acknowledged = (messages.len() + items.len()) as u64;
     (account.unknown, account.reads) = (book.unknown, book.reads);
-    compare_messages(&book, &messages, &log, &mut account);
-    compare_items(&book, &items, &mut account);
+    check_message_log_against_acknowledged(&book, &messages, &log, &mut account);
+    check_received_items_against_acknowledged(&book, &items, &mut account);
     account.stale_reads = book.stale_reads.len() as u64;
     book.stale_reads.iter().for_each(|stale| account.tell(stale.clone()));
     Ok(account)
 }
 
-fn compare_messages(book: &Book, acknowledged: &BTreeMap<u64, u64>, log: &Log, account: &mut Account) {
+fn check_message_log_against_acknowledged(
+    book: &Book,
+    acknowledged: &BTreeMap<u64, u64>,
+    log: &Log,
+    account: &mut Account,
+) {
     let mut revisions = BTreeMap::new();
     let mut last = 0;
     for (revision, body) in log {
@@ -117,7 +122,7 @@ fn compare_messages(book: &Book, acknowledged: &BTreeMap<u64, u64>, log: &Log, a
             account.tell(format!("{}: revision {revision} comes after {last}", book.room()));
         }
         last = *revision;
-        match book.number_of(Kind::Message, body) {
+        match book.parse_write_number(Kind::Message, body) {
             Some(number) if number <= book.asked() => {
                 if let Some(earlier) = revisions.insert(number, *revision) {
                     account.disordered += 1;
@@ -145,7 +150,7 @@ fn compare_messages(book: &Book, acknowledged: &BTreeMap<u64, u64>, log: &Log, a
     }
 }
 
-fn compare_items(book: &Book, acknowledged: &BTreeMap<u64, u64>, account: &mut Account) {
+fn check_received_items_against_acknowledged(book: &Book, acknowledged: &BTreeMap<u64, u64>, account: &mut Account) {
     let mut last = 0;
     for (number, place) in acknowledged {
         if book.received.get(place) != Some(number) {
@@ -162,7 +167,7 @@ fn compare_items(book: &Book, acknowledged: &BTreeMap<u64, u64>, account: &mut A
 }
 
 /// Reads all durable messages that the room has stored so far.
-async fn read_log(client: &Client, room: &str) -> Result<Log> {
+async fn read_room_messages(client: &Client, room: &str) -> Result<Log> {
     let mut stream = client.follow_messages(FollowMessagesRequest { parent: room.into(), after_revision: 0 }).await?;
     let mut log = Log::new();
     loop {
@@ -198,7 +203,7 @@ async fn drain(client: &Client, book: &SharedBook, account: &mut Account) -> Res
         if deliveries.is_empty() {
             return Ok(());
         }
-        deliveries.iter().for_each(|delivery| note_delivery(&mut lock(book), delivery, account));
+        deliveries.iter().for_each(|delivery| check_and_record_delivery(&mut lock(book), delivery, account));
         let ids: Vec<_> = deliveries.iter().filter_map(|delivery| delivery.id).collect();
         let ack = || async {
             let request = AckDeliveriesRequest { parent: queue.clone(), deliveries: ids.clone(), ..Default::default() };
@@ -210,9 +215,9 @@ async fn drain(client: &Client, book: &SharedBook, account: &mut Account) -> Res
     }
 }
 
-fn note_delivery(book: &mut Book, delivery: &Delivery, account: &mut Account) {
+fn check_and_record_delivery(book: &mut Book, delivery: &Delivery, account: &mut Account) {
     let place = delivery.id.map(|id| id.item).unwrap_or_default();
-    match book.number_of(Kind::Item, &delivery.body) {
+    match book.parse_write_number(Kind::Item, &delivery.body) {
         Some(number) if number <= book.asked() => {
             if book.done.contains(&place) {
                 account.disordered += 1;

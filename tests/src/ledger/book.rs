@@ -100,24 +100,24 @@ impl Book {
 
     /// Parses the write number at the start of a body. Returns `None` if the body differs from the body generated for
     /// that write.
-    pub fn number_of(&self, kind: Kind, body: &Bytes) -> Option<u64> {
+    pub fn parse_write_number(&self, kind: Kind, body: &Bytes) -> Option<u64> {
         let text = std::str::from_utf8(body).ok()?;
         let number = text.split_once(' ')?.0.parse().ok()?;
         (self.body(kind, number) == body).then_some(number)
     }
 
-    pub fn note_message(&mut self, number: u64, revision: u64) {
+    pub fn record_acknowledged_message(&mut self, number: u64, revision: u64) {
         self.messages.insert(number, revision);
         self.note(number, revision);
     }
 
-    pub fn note_item(&mut self, number: u64, place: u64, revision: u64) {
+    pub fn record_acknowledged_item(&mut self, number: u64, place: u64, revision: u64) {
         self.items.insert(number, place);
         self.note(number, revision);
     }
 
     /// Records a read that returned `revision`. `known` is the highest revision acknowledged before the read began.
-    pub fn note_read(&mut self, known: u64, revision: u64) {
+    pub fn record_revision_read(&mut self, known: u64, revision: u64) {
         self.reads += 1;
         if revision < known {
             self.stale_reads.push(format!("{}: read revision {revision} after {known}", self.room));
@@ -152,24 +152,24 @@ mod tests {
     fn parse_write_number_rejects_a_modified_body() {
         let mut book = Book::new("rooms/a".to_owned());
         let (number, body) = book.ask(Kind::Message);
-        assert_eq!(book.number_of(Kind::Message, &body), Some(number));
-        assert_eq!(book.number_of(Kind::Item, &body), None);
-        assert_eq!(Book::new("rooms/b".to_owned()).number_of(Kind::Message, &body), None);
+        assert_eq!(book.parse_write_number(Kind::Message, &body), Some(number));
+        assert_eq!(book.parse_write_number(Kind::Item, &body), None);
+        assert_eq!(Book::new("rooms/b".to_owned()).parse_write_number(Kind::Message, &body), None);
         for at in 0..body.len() {
             let mut wrong = body.to_vec();
             wrong[at] ^= 1;
-            assert_eq!(book.number_of(Kind::Message, &wrong.into()), None, "byte {at}");
+            assert_eq!(book.parse_write_number(Kind::Message, &wrong.into()), None, "byte {at}");
         }
     }
 
     #[test]
     fn read_is_stale_if_its_revision_is_below_one_seen_earlier() {
         let mut book = Book::new("rooms/a".to_owned());
-        book.note_message(1, 5);
-        book.note_read(5, 5);
-        book.note_read(4, 9);
+        book.record_acknowledged_message(1, 5);
+        book.record_revision_read(5, 5);
+        book.record_revision_read(4, 9);
         assert!(book.stale_reads.is_empty());
-        book.note_read(book.highest_revision(), 8);
+        book.record_revision_read(book.highest_revision(), 8);
         assert_eq!(book.stale_reads.len(), 1);
     }
 }

@@ -93,8 +93,8 @@ fn ask(session: &Session, book: &SharedBook) -> BoxFuture<'static, Answer> {
 fn note(book: &SharedBook, answer: Answer) -> bool {
     let mut book = lock(book);
     match answer.told {
-        Ok(Acknowledgement::Message { revision }) => book.note_message(answer.number, revision),
-        Ok(Acknowledgement::Item { place, revision }) => book.note_item(answer.number, place, revision),
+        Ok(Acknowledgement::Message { revision }) => book.record_acknowledged_message(answer.number, revision),
+        Ok(Acknowledgement::Item { place, revision }) => book.record_acknowledged_item(answer.number, place, revision),
         // An overload error rejects only this request, so the writer keeps using the session.
         Err(error) if error.reason == Some(ErrorReason::Overloaded) => book.refused += 1,
         Err(_) => {

@@ -62,7 +62,7 @@ impl Disk {
 
     /// Unmounts and mounts the disk. If the filesystem was shut down to simulate a fault, only synced data remains. No
     /// process may be using the disk.
-    pub fn mount_again(&self) -> Result<()> {
+    pub fn remount(&self) -> Result<()> {
         self.unmount()?;
         self.mount()
     }
@@ -115,7 +115,7 @@ impl Drop for Disk {
 
 /// Shuts down the filesystems of these disks at nearly the same moment, as a power cut would. Data that is still only
 /// in memory is lost.
-pub fn shut_down(disks: &[&Disk]) -> Result<()> {
+pub fn shut_down_filesystems(disks: &[&Disk]) -> Result<()> {
     ensure!(!disks.is_empty(), "no disk is named");
     let mut arguments = vec!["-e".as_ref(), SHUT_DOWN.as_ref()];
     arguments.extend(disks.iter().map(|disk| disk.mounted_at.as_os_str()));

@@ -49,7 +49,7 @@ where
     let ran = if needs.is_empty() {
         run(within, test)
     } else if std::env::var_os(INSIDE).is_some() {
-        prepare_inside().and_then(|()| run(within, test))
+        prepare_new_namespaces().and_then(|()| run(within, test))
     } else if let Err(lack) = check(needs) {
         return report_skipped(name, &format!("{lack:#}"));
     } else {
@@ -66,7 +66,7 @@ where
 /// - Mounts a private /dev/shm. libfaketime creates files there that are named by process id. Process ids repeat across
 ///   PID namespaces, so the files would collide in a shared /dev/shm.
 /// - Brings up loopback, which is down in a new network namespace.
-fn prepare_inside() -> Result<()> {
+fn prepare_new_namespaces() -> Result<()> {
     run_command_line("mount -t tmpfs tmpfs /run")?;
     run_command_line("mount -t tmpfs tmpfs /dev/shm")?;
     run_command_line("ip link set lo up").map(drop)

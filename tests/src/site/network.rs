@@ -57,14 +57,14 @@ impl Network {
     /// Drops all packets between the host and its peers. The gateway still reaches the host.
     pub fn isolate_from_peers(&self, index: usize) -> Result<()> {
         for peer in (0..self.hosts).filter(|peer| *peer != index) {
-            self.cut_one_way(peer, index)?;
-            self.cut_one_way(index, peer)?;
+            self.drop_packets_one_way(peer, index)?;
+            self.drop_packets_one_way(index, peer)?;
         }
         Ok(())
     }
 
     /// Drops packets from `from` to `to`, but not in the other direction.
-    pub fn cut_one_way(&self, from: usize, to: usize) -> Result<()> {
+    pub fn drop_packets_one_way(&self, from: usize, to: usize) -> Result<()> {
         firewall(to, &format!("--append INPUT --source {} --jump DROP", ip(from)))
     }
 

@@ -38,7 +38,7 @@ impl Summary {
             seconds: options.lasts.as_secs(),
             seed: options.seed,
             endings: stage.endings(),
-            full_disks_noticed: stage.full_disks_noticed(),
+            full_disks_noticed: stage.count_exits_from_full_disk(),
             tally: verdict.tally().clone(),
             outages: outage::outage_times_by_fault_kind(history),
             failovers: outage::failovers(history, &Kind::KillLeader.to_string()),

@@ -167,7 +167,7 @@ impl FaultInjector {
             Kind::RestartGateway => self.site.cluster_mut().restart_gateway(),
             Kind::Isolate => self.site.network()?.isolate(first),
             Kind::CutFromPeers => self.site.network()?.isolate_from_peers(first),
-            Kind::OneWay => self.site.network()?.cut_one_way(hosts[0], hosts[1]),
+            Kind::OneWay => self.site.network()?.drop_packets_one_way(hosts[0], hosts[1]),
             Kind::PowerCut | Kind::PowerCutMajority | Kind::PowerCutAll => self.site.cut_power(hosts),
             Kind::DiskError => self.site.fail_disk(first),
             Kind::DiskFull | Kind::DiskFullThenKill => self.site.fill_disk(first),
@@ -208,7 +208,7 @@ impl FaultInjector {
     fn heal(&mut self, mut active: Active) -> Result<()> {
         let first = active.choice.hosts.first().copied().unwrap_or_default();
         if active.disk != Disk::HasSpace {
-            self.site.free_disk(first)?;
+            self.site.free_disk_space(first)?;
             self.excused[first] = Some(Instant::now() + AFTERMATH);
             if active.choice.kind == Kind::DiskFullThenKill {
                 (active.disk, active.heal_at) = (Disk::HasSpace, Instant::now() + self.dice.time(KILLED_WITHIN));
@@ -262,7 +262,7 @@ impl FaultInjector {
 
     /// Returns the number of disk-full faults that made the host exit. In the other disk-full faults, the test freed
     /// the disk before the host needed space.
-    pub fn full_disks_noticed(&self) -> usize {
+    pub fn count_exits_from_full_disk(&self) -> usize {
         self.full_disks_noticed
     }
 

@@ -23,7 +23,7 @@ impl Bystander {
         let client = cluster.client_with_room("bystander", "bystander").await?;
         let session = Session::open(&client, ROOM).await?;
         let (stop, stopped) = oneshot::channel();
-        Ok(Bystander { client, stop, sending: tokio::spawn(send_until(session, stopped)) })
+        Ok(Bystander { client, stop, sending: tokio::spawn(send_items_until_stopped(session, stopped)) })
     }
 
     /// Checks that every sent item is in the queue, once and in order, and that the session never lost its stream.
@@ -53,7 +53,7 @@ impl Bystander {
     }
 }
 
-async fn send_until(session: Session, mut stopped: oneshot::Receiver<()>) -> Result<(Session, u64)> {
+async fn send_items_until_stopped(session: Session, mut stopped: oneshot::Receiver<()>) -> Result<(Session, u64)> {
     let mut sent = 0_u64;
     while stopped.try_recv() == Err(oneshot::error::TryRecvError::Empty) {
         sent += 1;

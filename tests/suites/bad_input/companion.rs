@@ -49,8 +49,8 @@ impl Companions {
             client,
             stop,
             writing: tokio::spawn(write_until_stopped(writer, stopped, wrote)),
-            reading_log: tokio::spawn(read_log(log, end.clone())),
-            reading_document: tokio::spawn(read_document(document, end)),
+            reading_log: tokio::spawn(check_messages_arrive_in_order(log, end.clone())),
+            reading_document: tokio::spawn(read_document_until_writer_finishes(document, end)),
             reader,
         })
     }
@@ -97,7 +97,7 @@ async fn write_until_stopped(
     Ok((session, wrote))
 }
 
-async fn read_log(mut log: Subscription, mut end: End) -> Result<()> {
+async fn check_messages_arrive_in_order(mut log: Subscription, mut end: End) -> Result<()> {
     let mut seen = 0;
     while *end.borrow() != Some(seen) {
         tokio::select! {
@@ -118,14 +118,17 @@ async fn read_log(mut log: Subscription, mut end: End) -> Result<()> {
     Ok(())
 }
 
-async fn read_document(mut document: Subscription, mut end: End) -> Result<String> {
+async fn read_document_until_writer_finishes(mut document: Subscription, mut end: End) -> Result<String> {
     let (mut replica, mut assembly) = (Replica::new(YjsClient(4_712)), Assembly::default());
     let held = |replica: &Replica| replica.clocks().values().sum::<u64>() as usize;
     loop {
         if *end.borrow() == Some(held(&replica)) {
             let text = replica.text(ROOT);
             let expected = (0..text.len()).map(letter).collect::<String>();
-            ensure!(!replica.has_pending() && text == expected, "the letters are not those that were written");
+            ensure!(
+                !replica.has_updates_awaiting_dependencies() && text == expected,
+                "the letters are not those that were written"
+            );
             return Ok(text);
         }
         tokio::select! {

@@ -24,7 +24,7 @@ pub fn invalid(field: &str) -> Expected {
 }
 
 /// Expects the error for an invalid name.
-pub fn bad_name(field: &str) -> Expected {
+pub fn invalid_name_error(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::NameInvalid).with("field", field)
 }
 
@@ -34,11 +34,11 @@ pub fn invalid_yjs_update(field: &str) -> Expected {
 }
 
 /// Expects the error for an update that depends on updates which the document lacks.
-pub fn need_sync_error() -> Expected {
+pub fn missing_dependencies_error() -> Expected {
     refused(Code::FailedPrecondition, ErrorReason::NeedSync)
 }
 
-pub fn no_document() -> Expected {
+pub fn document_not_found_error() -> Expected {
     refused(Code::NotFound, ErrorReason::DocumentNotFound)
 }
 
@@ -52,7 +52,7 @@ pub fn ahead(after_revision: u64) -> Expected {
     error.with("after_revision", after_revision).telling("revision")
 }
 
-pub fn other_room_error() -> Expected {
+pub fn request_names_other_room_error() -> Expected {
     refused(Code::InvalidArgument, ErrorReason::OtherRoom)
 }
 

@@ -21,7 +21,7 @@ use prost::Message;
 use tonic::Code;
 
 use super::calls::{ack, receive, send};
-use super::expected::{Expected, bad_name, invalid, refused, request_too_large, too_large};
+use super::expected::{Expected, invalid, invalid_name_error, refused, request_too_large, too_large};
 use super::place::{Fixture, OTHER_ROOM, QUEUE, ROOM};
 
 pub struct Case {
@@ -123,9 +123,9 @@ fn openings(place: &Fixture) -> Vec<Case> {
         ends("a bare acknowledgement before Hello", vec![bare(0, 7)], no_hello()),
         ends("Hello twice", vec![hello(ROOM), hello(ROOM)], no_hello()),
         ends("Hello to an unknown room", vec![hello("rooms/nowhere")], refused(Code::NotFound, Reason::RoomNotFound)),
-        ends("Hello to no room", vec![hello("")], bad_name("resource")),
-        ends("Hello to a bad name", vec![hello("rooms/Here")], bad_name("room")),
-        ends("Hello to a queue", vec![hello(QUEUE)], bad_name("resource")),
+        ends("Hello to no room", vec![hello("")], invalid_name_error("resource")),
+        ends("Hello to a bad name", vec![hello("rooms/Here")], invalid_name_error("room")),
+        ends("Hello to a queue", vec![hello(QUEUE)], invalid_name_error("resource")),
         ends("a garbage resume token", hello_with(b"let me in"), garbage()),
         ends("a resume token of zeros", hello_with(&[0; 120]), garbage()),
         opened("a session without a token", Reason::TokenMissing).by(place.raw.clone()),
@@ -227,7 +227,7 @@ fn requests(place: &Fixture) -> Vec<Case> {
         ),
         answers("a receive from an unknown queue", Body::ReceiveItems(receive_none), no_queue()),
         answers("an acknowledgement in an unknown queue", Body::AckDeliveries(ack(missing, &[(1, 1)])), no_queue()),
-        answers("a queue with a bad name", get_queue("rooms/here/queues/\n"), bad_name("queue")),
+        answers("a queue with a bad name", get_queue("rooms/here/queues/\n"), invalid_name_error("queue")),
         answers("a delivery that was never made", Body::AckDeliveries(ack(QUEUE, &[(99, 1)])), unknown()),
         answers(
             "an etag of another time",

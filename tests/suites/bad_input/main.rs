@@ -49,7 +49,7 @@ async fn bad_input_gets_an_error_and_other_clients_are_unaffected() -> Result<()
 
 async fn run() -> Result<()> {
     let mut cluster = Cluster::start_with(3, 4, &[("CONCLAVE_GATEWAY_TOKEN_AUDIENCE", AUDIENCE)]).await?;
-    cluster.reach_latest_level().await?;
+    cluster.wait_for_latest_feature_level().await?;
     let place = Fixture::prepare(&cluster).await?;
     let bystander = Bystander::start(&cluster).await?;
     let companions = Companions::start(&cluster).await?;

@@ -53,20 +53,20 @@ fn session_and_request_scenarios(place: &Fixture) -> Vec<(&'static str, Scenario
         ("one foreign delivery among good ones", Box::pin(one_unknown_delivery_fails_the_whole_ack(place))),
         ("a request id for two requests", Box::pin(request_id_reused_for_another_request_is_refused(place))),
         ("two attachments of one session", Box::pin(resuming_a_session_ends_its_old_stream(place))),
-        ("one token attached twice", Box::pin(attached_again_with_the_same_token(place))),
-        ("a resume token of another room", Box::pin(resume_token_of_another_room(place))),
-        ("a resume token of another participant", Box::pin(resume_token_of_another_participant(place))),
-        ("more frames than the window", Box::pin(more_frames_than_the_window(place))),
-        ("more bytes than the window", Box::pin(more_bytes_than_the_window(place))),
-        ("a room deleted under its session", Box::pin(room_deleted_under_its_session(place))),
-        ("frames behind one that ended the stream", Box::pin(frames_after_a_fatal_frame(place))),
+        ("one token attached twice", Box::pin(resuming_twice_with_the_same_token_succeeds(place))),
+        ("a resume token of another room", Box::pin(resume_token_of_another_room_is_refused(place))),
+        ("a resume token of another participant", Box::pin(resume_token_of_another_participant_is_refused(place))),
+        ("more frames than the window", Box::pin(too_many_unacknowledged_frames_are_refused(place))),
+        ("more bytes than the window", Box::pin(too_many_unacknowledged_bytes_are_refused(place))),
+        ("a room deleted under its session", Box::pin(deleting_a_room_ends_its_sessions(place))),
+        ("frames behind one that ended the stream", Box::pin(frames_after_a_malformed_frame_have_no_effect(place))),
         ("an update after another one", Box::pin(room_update_with_stale_etag_is_refused(place))),
         ("a resume token of a room that was there", Box::pin(resume_token_of_a_deleted_room_is_refused(place))),
-        ("numbers at their ends", Box::pin(maximum_sequence_numbers(place))),
-        ("acknowledging what was never sent", Box::pin(acknowledging_what_was_never_sent(place))),
-        ("deadlines at their ends", Box::pin(extreme_deadlines(place))),
-        ("a token for this cluster and another", Box::pin(token_for_two_clusters(place))),
-        ("bytes that are no HTTP", Box::pin(bytes_that_are_no_http(place))),
+        ("numbers at their ends", Box::pin(maximum_sequence_numbers_do_not_overflow(place))),
+        ("acknowledging what was never sent", Box::pin(acknowledging_unsent_replies_is_refused(place))),
+        ("deadlines at their ends", Box::pin(extreme_or_malformed_grpc_timeouts_are_tolerated(place))),
+        ("a token for this cluster and another", Box::pin(token_with_several_audiences_is_accepted(place))),
+        ("bytes that are no HTTP", Box::pin(invalid_http_closes_the_connection(place))),
     ]
 }
 
@@ -142,7 +142,7 @@ async fn resuming_a_session_ends_its_old_stream(place: &Fixture) -> Result<()> {
 
 /// A client resumes its session but misses the `Welcome` frame with the new resume token. The client must be able to
 /// resume again with its previous token. The server then ends the stream of the first resume attempt.
-async fn attached_again_with_the_same_token(place: &Fixture) -> Result<()> {
+async fn resuming_twice_with_the_same_token_succeeds(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/unwelcome";
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send(queue, 1)));
@@ -157,26 +157,26 @@ async fn attached_again_with_the_same_token(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn resume_token_of_another_room(place: &Fixture) -> Result<()> {
+async fn resume_token_of_another_room_is_refused(place: &Fixture) -> Result<()> {
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send("rooms/here/queues/other", 1)));
     served(&mut session, 1).await?;
     let error = place.admin.attach(hello(OTHER_ROOM, &welcome.resume_token)).await.err().context("attached")?;
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())?;
-    check_owner_session_still_works(&mut session).await
+    check_original_session_still_works(&mut session).await
 }
 
-async fn resume_token_of_another_participant(place: &Fixture) -> Result<()> {
+async fn resume_token_of_another_participant_is_refused(place: &Fixture) -> Result<()> {
     let (mut session, welcome) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send("rooms/here/queues/other", 1)));
     served(&mut session, 1).await?;
     let thief = place.raw.with_token(&place.token("thief", AccessibleRooms::All, Rights::admin())?)?;
     let error = thief.attach(hello(ROOM, &welcome.resume_token)).await.err().context("attached")?;
     refused(Code::PermissionDenied, Reason::ResumeTokenInvalid).check(&error.into())?;
-    check_owner_session_still_works(&mut session).await
+    check_original_session_still_works(&mut session).await
 }
 
-async fn more_frames_than_the_window(place: &Fixture) -> Result<()> {
+async fn too_many_unacknowledged_frames_are_refused(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/window";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     let last = MAX_UNACKNOWLEDGED_FRAMES as u64;
@@ -192,7 +192,7 @@ async fn more_frames_than_the_window(place: &Fixture) -> Result<()> {
     served(&mut session, last + 2).await
 }
 
-async fn more_bytes_than_the_window(place: &Fixture) -> Result<()> {
+async fn too_many_unacknowledged_bytes_are_refused(place: &Fixture) -> Result<()> {
     let item = NewItem { body: vec![0; MAX_ITEM_BYTES].into(), ..Default::default() };
     let send = SendItemsRequest { parent: "rooms/here/queues/heavy".into(), items: vec![item], ..Default::default() };
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
@@ -210,7 +210,7 @@ async fn more_bytes_than_the_window(place: &Fixture) -> Result<()> {
     served(&mut session, fit + 2).await
 }
 
-async fn room_deleted_under_its_session(place: &Fixture) -> Result<()> {
+async fn deleting_a_room_ends_its_sessions(place: &Fixture) -> Result<()> {
     let room = "rooms/short-lived";
     make_room(&place.client, room).await?;
     let (mut session, _) = place.admin.attach(hello(room, &[])).await?;
@@ -238,7 +238,7 @@ async fn resume_token_of_a_deleted_room_is_refused(place: &Fixture) -> Result<()
 
 /// A session works with sequence numbers up to `u64::MAX`: no arithmetic on them overflows, in the host or in the state
 /// machine.
-async fn maximum_sequence_numbers(place: &Fixture) -> Result<()> {
+async fn maximum_sequence_numbers_do_not_overflow(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/ends";
     let sent_sequence = u64::MAX;
     let (mut session, welcome) = place.admin.attach(Hello { sent_sequence, ..hello(ROOM, &[]) }).await?;
@@ -261,7 +261,7 @@ async fn maximum_sequence_numbers(place: &Fixture) -> Result<()> {
 }
 
 /// A client that acknowledges replies which the server never sent gets an error. Other sessions are not affected.
-async fn acknowledging_what_was_never_sent(place: &Fixture) -> Result<()> {
+async fn acknowledging_unsent_replies_is_refused(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/never";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     acknowledging(&mut session, 1, u64::MAX, Body::SendItems(send(queue, 1)));
@@ -272,7 +272,7 @@ async fn acknowledging_what_was_never_sent(place: &Fixture) -> Result<()> {
     refused(Code::NotFound, Reason::QueueNotFound).check(&error)
 }
 
-async fn extreme_deadlines(place: &Fixture) -> Result<()> {
+async fn extreme_or_malformed_grpc_timeouts_are_tolerated(place: &Fixture) -> Result<()> {
     let get = || {
         let request = GetRoomRequest { name: ROOM.into(), ..Default::default() };
         vec![bytes::Bytes::from(request.encode_to_vec())]
@@ -290,7 +290,7 @@ async fn extreme_deadlines(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn frames_after_a_fatal_frame(place: &Fixture) -> Result<()> {
+async fn frames_after_a_malformed_frame_have_no_effect(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/behind";
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     session.ask(1, Body::SendItems(send(queue, 1)));
@@ -322,7 +322,7 @@ async fn room_update_with_stale_etag_is_refused(place: &Fixture) -> Result<()> {
 }
 
 /// A token with several audiences is accepted if one of them is this cluster.
-async fn token_for_two_clusters(place: &Fixture) -> Result<()> {
+async fn token_with_several_audiences_is_accepted(place: &Fixture) -> Result<()> {
     let client = place.raw.with_token(&place.token_with_claims(json!({"aud": ["office", AUDIENCE]}))?)?;
     let request = GetRoomRequest { name: ROOM.into(), ..Default::default() };
     client.call("RoomService/GetRoom", vec![request.encode_to_vec().into()]).await?;
@@ -330,7 +330,7 @@ async fn token_for_two_clusters(place: &Fixture) -> Result<()> {
 }
 
 /// The gateway and the host both just close a connection that sends invalid HTTP.
-async fn bytes_that_are_no_http(place: &Fixture) -> Result<()> {
+async fn invalid_http_closes_the_connection(place: &Fixture) -> Result<()> {
     for address in [&place.gateway_address, &place.host_address] {
         let garbage: Vec<u8> = (0..4_096_u32).map(|number| (number.wrapping_mul(2_654_435_761) >> 24) as u8).collect();
         for bytes in
@@ -356,7 +356,7 @@ async fn served(session: &mut RawSession, sequence: u64) -> Result<()> {
     session.reply(sequence).await?.map(|_| ()).with_context(|| format!("frame {sequence}"))
 }
 
-async fn check_owner_session_still_works(session: &mut RawSession) -> Result<()> {
+async fn check_original_session_still_works(session: &mut RawSession) -> Result<()> {
     session.ask(2, Body::GetRoom(GetRoomRequest { name: ROOM.into(), ..Default::default() }));
     served(session, 2).await.context("the owner's session was harmed")
 }

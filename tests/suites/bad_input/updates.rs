@@ -140,7 +140,7 @@ pub fn refused() -> Vec<(&'static str, Bytes)> {
 }
 
 /// Returns state vectors that are malformed or declare more clients than they contain.
-pub fn refused_vectors() -> Vec<(&'static str, Bytes)> {
+pub fn invalid_state_vectors() -> Vec<(&'static str, Bytes)> {
     let claiming = |clients: u64| Bytes::from([number(clients), vec![1, 1]].concat());
     vec![
         ("a state vector of 2^27 clients", claiming(1 << 27)),

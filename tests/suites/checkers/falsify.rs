@@ -23,13 +23,13 @@ pub const ALL: [(&str, Falsify); 18] = [
     ("one copy of a document differs", diverge),
     ("an acknowledged item comes back", redeliver),
     ("an item is lost", lose_item),
-    ("an old lease is accepted", accept_ack_twice),
+    ("an old lease is accepted", record_two_successful_acks_of_one_item),
     ("a dead letter is lost", lose_dead_letter),
-    ("an acknowledged item is dead", dead_letter_acked_item),
-    ("an item is tried too often", exceed_max_attempts),
+    ("an acknowledged item is dead", record_acked_item_as_dead_letter),
+    ("an item is tried too often", make_delivery_exceed_max_attempts),
     ("two items of a group are out at once", put_all_items_in_one_group),
     ("an item comes before its time", mark_all_items_as_delayed),
-    ("a message id has two items", accept_duplicate_item),
+    ("a message id has two items", hide_duplicates_reported_by_a_send),
 ];
 
 fn lose_message(history: &mut History) -> Option<()> {
@@ -113,7 +113,7 @@ fn lose_item(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn accept_ack_twice(history: &mut History) -> Option<()> {
+fn record_two_successful_acks_of_one_item(history: &mut History) -> Option<()> {
     let counted = |operation: &Operation| match operation.answer() {
         Some(Answer::Acked { results }) => results.contains(&AckResult::Acked),
         _ => false,
@@ -131,7 +131,7 @@ fn lose_dead_letter(history: &mut History) -> Option<()> {
     letters.into_iter().find_map(Vec::pop).map(|_| ())
 }
 
-fn dead_letter_acked_item(history: &mut History) -> Option<()> {
+fn record_acked_item_as_dead_letter(history: &mut History) -> Option<()> {
     let (room, of, delivery) = acknowledged(history)?;
     let Delivery { item, attempt: attempts } = delivery;
     let queue = history.queues.get(usize::from(of))?.name.clone();
@@ -141,7 +141,7 @@ fn dead_letter_acked_item(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn exceed_max_attempts(history: &mut History) -> Option<()> {
+fn make_delivery_exceed_max_attempts(history: &mut History) -> Option<()> {
     let most = history.queues.iter().map(|rules| rules.max_attempts).max()?;
     let received = history.operations.iter_mut().rev().find_map(|operation| match &mut operation.outcome {
         Outcome::Ok { answer: Answer::Received { deliveries }, .. } => deliveries.last_mut(),
@@ -174,7 +174,7 @@ fn change_all_item_options(history: &mut History, change: impl Fn(&mut ItemOptio
     changed
 }
 
-fn accept_duplicate_item(history: &mut History) -> Option<()> {
+fn hide_duplicates_reported_by_a_send(history: &mut History) -> Option<()> {
     let left_out = history.operations.iter_mut().find_map(|operation| match &mut operation.outcome {
         Outcome::Ok { answer: Answer::Sent { duplicates, .. }, .. } if !duplicates.is_empty() => Some(duplicates),
         _ => None,

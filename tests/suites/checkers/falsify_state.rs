@@ -72,7 +72,7 @@ fn report_expiry_as_deletion(history: &mut History) -> Option<()> {
 }
 
 fn is_applied_write(operation: &Operation) -> bool {
-    matches!(operation.call, Call::WriteEntry(_)) && operation.made_a_revision()
+    matches!(operation.call, Call::WriteEntry(_)) && operation.certainly_created_revision()
 }
 
 fn first_operation(history: &mut History, is_wanted: impl Fn(&Operation) -> bool) -> Option<&mut Operation> {

@@ -25,7 +25,7 @@ const OPERATIONS: u64 = 40;
 const STATE_EVENTS: u64 = 2;
 
 /// Runs the load on a cluster without faults and returns the history.
-async fn healthy_run(clients: Vec<Client>) -> Result<History> {
+async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> {
     let load = Load { pace: Duration::from_millis(25), ..Load::new(ROOMS, 7) };
     let workload = Workload::start(clients, load).await?;
     let (recorder, demand) = (workload.recorder(), Demand::new(OPERATIONS));
@@ -49,7 +49,7 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
         for participant in ["ann", "bob"] {
             clients.push(cluster.lock().await.client_with_room(participant, "judged").await?);
         }
-        let history = healthy_run(clients).await?;
+        let history = record_history_without_faults(clients).await?;
         let demand = Demand::new(OPERATIONS);
         let tally = verify_history(&history, &demand).settle("checkers", &history, &std::env::temp_dir())?;
         eprintln!("{tally}");

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use conclave_tests::faults::with_faults;
+use conclave_tests::faults::run_with_fault_injection;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::Site;
 use conclave_tests::site::damage::{self, Part};
@@ -16,11 +16,11 @@ use super::{ROOM, VICTIM, plain};
 /// because all earlier records are still valid.
 #[test]
 fn a_torn_log_tail_is_not_treated_as_corruption() {
-    with_faults("damage::a_torn_log_tail_is_not_treated_as_corruption", plain(), &[], async |site| {
+    run_with_fault_injection("damage::a_torn_log_tail_is_not_treated_as_corruption", plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(20).await?;
         site.kill_host(VICTIM)?;
-        let log = newest_log(site)?;
+        let log = newest_wal_file(site)?;
         std::fs::OpenOptions::new().append(true).open(&log)?.write_all(&[0x5a; 11])?;
         receipts.send(5).await?;
         site.start_host(VICTIM)?;
@@ -34,7 +34,7 @@ fn a_torn_log_tail_is_not_treated_as_corruption() {
 /// its replicas from its peers.
 #[test]
 fn a_host_whose_log_is_corrupt_is_rebuilt() {
-    with_faults("damage::a_host_whose_log_is_corrupt_is_rebuilt", plain(), &[], async |site| {
+    run_with_fault_injection("damage::a_host_whose_log_is_corrupt_is_rebuilt", plain(), &[], async |site| {
         let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
         receipts.send(50).await?;
         site.kill_host(VICTIM)?;
@@ -51,25 +51,30 @@ fn a_host_whose_log_is_corrupt_is_rebuilt() {
 /// old store must still be marked as damaged.
 #[test]
 fn a_store_marked_as_damaged_is_still_replaced_after_a_crash() {
-    with_faults("damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash", plain(), &[], async |site| {
-        let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
-        receipts.send(50).await?;
-        site.kill_host(VICTIM)?;
-        corrupt(site)?;
-        site.arm(VICTIM, "store-condemned");
-        site.start_host(VICTIM)?;
-        site.stopped(VICTIM).await?;
-        site.kill_host(VICTIM)?;
-        receipts.send(5).await?;
-        site.start_without_crash_point(VICTIM)?;
-        replaced(site).await?;
-        site.make_leader(VICTIM, ROOM).await?;
-        receipts.settle(&[]).await
-    });
+    run_with_fault_injection(
+        "damage::a_store_marked_as_damaged_is_still_replaced_after_a_crash",
+        plain(),
+        &[],
+        async |site| {
+            let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+            receipts.send(50).await?;
+            site.kill_host(VICTIM)?;
+            corrupt(site)?;
+            site.arm(VICTIM, "store-condemned");
+            site.start_host(VICTIM)?;
+            site.stopped(VICTIM).await?;
+            site.kill_host(VICTIM)?;
+            receipts.send(5).await?;
+            site.start_without_crash_point(VICTIM)?;
+            replaced(site).await?;
+            site.make_leader(VICTIM, ROOM).await?;
+            receipts.settle(&[]).await
+        },
+    );
 }
 
 /// Returns the most recently written file of the write-ahead log.
-fn newest_log(site: &Site) -> Result<PathBuf> {
+fn newest_wal_file(site: &Site) -> Result<PathBuf> {
     let logs = damage::files(site.data(VICTIM), Part::Log)?.into_iter().map(|(path, _)| path);
     let written = |path: &PathBuf| std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     logs.max_by_key(written).context("the store has no log")
@@ -78,7 +83,7 @@ fn newest_log(site: &Site) -> Result<PathBuf> {
 /// Flips a bit in the middle of the log's records, which start after a header block.
 fn corrupt(site: &Site) -> Result<()> {
     const HEADER_BLOCK: usize = 4096;
-    let log = newest_log(site)?;
+    let log = newest_wal_file(site)?;
     let mut bytes = std::fs::read(&log)?;
     ensure!(bytes.len() > 2 * HEADER_BLOCK, "the log holds {} bytes", bytes.len());
     let middle = HEADER_BLOCK + (bytes.len() - HEADER_BLOCK) / 2;

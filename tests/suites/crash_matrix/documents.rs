@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use conclave_client::Client;
 use conclave_document::Replica;
 use conclave_proto::v1::{DescribeDocumentRequest, PushUpdateRequest};
-use conclave_tests::faults::with_faults;
+use conclave_tests::faults::run_with_fault_injection;
 use conclave_tests::promise;
 use conclave_types::YjsClient;
 use conclave_workload::news::{ROOT, root_text_from_json};
@@ -29,7 +29,7 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 #[test]
 fn document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates() {
     let name = "documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates";
-    with_faults(name, layout_with_disk_images(), &[], async |site| {
+    run_with_fault_injection(name, layout_with_disk_images(), &[], async |site| {
         let client = site.cluster().client_with_room("author", ROOM).await?;
         for (round, point) in ["compaction-swap", "compaction-swapped"].into_iter().enumerate() {
             let document = format!("rooms/{ROOM}/documents/pasted-{round}");

@@ -1,7 +1,7 @@
 //! Crash tests for the Raft log, votes and applied state.
 
 use anyhow::Result;
-use conclave_tests::faults::with_faults;
+use conclave_tests::faults::run_with_fault_injection;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::Site;
 
@@ -13,7 +13,7 @@ use super::{
 /// sends the item again. The queue must end up with exactly one copy of the item.
 #[test]
 fn power_cut_before_log_sync_loses_no_acknowledged_write() {
-    with_faults(
+    run_with_fault_injection(
         "log::power_cut_before_log_sync_loses_no_acknowledged_write",
         layout_with_disk_images(),
         &[],
@@ -33,25 +33,30 @@ fn power_cut_before_log_sync_loses_no_acknowledged_write() {
 /// commit only if the restarted follower's log is usable.
 #[test]
 fn a_synced_entry_survives_a_follower_power_cut() {
-    with_faults("log::a_synced_entry_survives_a_follower_power_cut", layout_with_disk_images(), &[], async |site| {
-        let receipts = Receipts::open(site.cluster(), ROOM).await?;
-        let sending = pause_follower_at_crash_point(site, receipts, "log-synced:40").await?;
-        let leader = site.cluster().leader_of(ROOM).await?;
-        let third = ALL.into_iter().filter(|host| ![VICTIM, leader].contains(host));
-        site.cut_power(&[VICTIM])?;
-        third.clone().try_for_each(|host| site.kill_host(host))?;
-        site.start_without_crash_point(VICTIM)?;
-        sending.progress(10).await?;
-        third.clone().try_for_each(|host| site.start_host(host))?;
-        sending.take_back().await?.settle(&[]).await
-    });
+    run_with_fault_injection(
+        "log::a_synced_entry_survives_a_follower_power_cut",
+        layout_with_disk_images(),
+        &[],
+        async |site| {
+            let receipts = Receipts::open(site.cluster(), ROOM).await?;
+            let sending = pause_follower_at_crash_point(site, receipts, "log-synced:40").await?;
+            let leader = site.cluster().leader_of(ROOM).await?;
+            let third = ALL.into_iter().filter(|host| ![VICTIM, leader].contains(host));
+            site.cut_power(&[VICTIM])?;
+            third.clone().try_for_each(|host| site.kill_host(host))?;
+            site.start_without_crash_point(VICTIM)?;
+            sending.progress(10).await?;
+            third.clone().try_for_each(|host| site.start_host(host))?;
+            sending.take_back().await?.settle(&[]).await
+        },
+    );
 }
 
 /// A host loses power after writing its Raft vote but before syncing it. Losing the vote is safe, because the host had
 /// not yet replied to the candidate. After its restart, the host may vote for another candidate.
 #[test]
 fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
-    with_faults(
+    run_with_fault_injection(
         "log::power_cut_before_vote_sync_loses_no_acknowledged_write",
         layout_with_disk_images(),
         &[],
@@ -77,7 +82,7 @@ fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
 
 #[test]
 fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
-    with_faults(
+    run_with_fault_injection(
         "log::unsynced_applied_entries_are_reapplied_after_a_power_cut",
         layout_with_disk_images(),
         &[],
@@ -95,7 +100,7 @@ fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
 /// purged entries before it writes the purge. So if the purge survives the crash, that state survives too.
 #[test]
 fn power_cut_during_log_purge_loses_no_applied_state() {
-    with_faults(
+    run_with_fault_injection(
         "log::power_cut_during_log_purge_loses_no_applied_state",
         layout_with_disk_images(),
         &SHORT_LOG,

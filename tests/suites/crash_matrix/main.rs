@@ -60,7 +60,7 @@ async fn pause_leader_at_crash_point(site: &mut Site, mut receipts: Receipts, po
     receipts.send(5).await?;
     site.restart_with_crash_point(VICTIM, point)?;
     site.make_leader(VICTIM, ROOM).await?;
-    let sending = receipts.keep_sending();
+    let sending = receipts.send_in_background();
     site.stopped(VICTIM).await?;
     Ok(sending)
 }
@@ -70,7 +70,7 @@ async fn pause_follower_at_crash_point(site: &mut Site, mut receipts: Receipts, 
     site.make_leader(ALL[1], ROOM).await?;
     receipts.send(5).await?;
     site.restart_with_crash_point(VICTIM, point)?;
-    let sending = receipts.keep_sending();
+    let sending = receipts.send_in_background();
     site.stopped(VICTIM).await?;
     Ok(sending)
 }

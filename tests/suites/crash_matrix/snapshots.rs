@@ -3,11 +3,11 @@
 
 use anyhow::{Result, ensure};
 use bytes::Bytes;
-use conclave_tests::faults::with_faults;
+use conclave_tests::faults::run_with_fault_injection;
 use conclave_tests::promise;
 use conclave_tests::receipts::Receipts;
 use conclave_tests::site::{Site, damage};
-use conclave_tests::status::{have_purged_past, highest_log_index};
+use conclave_tests::status::{have_purged_log_beyond, highest_log_index};
 
 use super::{OTHERS, ROOM, SHORT_LOG, VICTIM, layout_with_disk_images};
 
@@ -29,7 +29,7 @@ async fn pause_snapshot_receiver_at_crash_point(site: &mut Site, point: &str) ->
     site.kill_host(VICTIM)?;
     // Keep sending until the other hosts have purged the log entries that the killed host is missing. The purge can
     // take a while: the leader first waits for its last append request to the killed host to fail.
-    while receipts.acknowledged() < MISSED || !have_purged_past(site.cluster(), &OTHERS, end).await? {
+    while receipts.acknowledged() < MISSED || !have_purged_log_beyond(site.cluster(), &OTHERS, end).await? {
         let mut body = format!("item {}", receipts.acknowledged()).into_bytes();
         body.resize(BODY_BYTES, b'.');
         receipts.send_body(Bytes::from(body)).await?;
@@ -41,7 +41,7 @@ async fn pause_snapshot_receiver_at_crash_point(site: &mut Site, point: &str) ->
 }
 
 /// Restarts the crashed host (`VICTIM`), makes it the leader, and checks that it serves all acknowledged items.
-async fn restart_victim_and_check_items(site: &mut Site, mut receipts: Receipts) -> Result<()> {
+async fn restart_crashed_host_and_check_items(site: &mut Site, mut receipts: Receipts) -> Result<()> {
     receipts.send(10).await?;
     site.start_without_crash_point(VICTIM)?;
     site.make_leader(VICTIM, ROOM).await?;
@@ -59,32 +59,32 @@ fn staged(site: &Site) -> Result<usize> {
 #[test]
 fn a_partly_received_snapshot_is_deleted_after_a_crash() {
     let name = "snapshots::a_partly_received_snapshot_is_deleted_after_a_crash";
-    with_faults(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts =
             pause_snapshot_receiver_at_crash_point(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
         // Kill the host without a power cut, so that the temporary snapshot files stay on the disk.
         site.kill_host(VICTIM)?;
         ensure!(staged(site)? > 0, "nothing was staged, so nothing is left to delete");
-        restart_victim_and_check_items(site, receipts).await
+        restart_crashed_host_and_check_items(site, receipts).await
     });
 }
 
 #[test]
 fn snapshot_install_is_atomic_under_a_power_cut() {
     let name = "snapshots::snapshot_install_is_atomic_under_a_power_cut";
-    with_faults(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts = pause_snapshot_receiver_at_crash_point(site, "snapshot-installing").await?;
         site.cut_power(&[VICTIM])?;
-        restart_victim_and_check_items(site, receipts).await
+        restart_crashed_host_and_check_items(site, receipts).await
     });
 }
 
 #[test]
 fn power_cut_right_after_snapshot_install_loses_nothing() {
     let name = "snapshots::power_cut_right_after_snapshot_install_loses_nothing";
-    with_faults(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
+    run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts = pause_snapshot_receiver_at_crash_point(site, "snapshot-installed").await?;
         site.cut_power(&[VICTIM])?;
-        restart_victim_and_check_items(site, receipts).await
+        restart_crashed_host_and_check_items(site, receipts).await
     });
 }

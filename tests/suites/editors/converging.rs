@@ -8,7 +8,7 @@ use futures::future::try_join;
 use serde_json::json;
 use tokio::sync::Mutex;
 
-use crate::scene::{Fixture, holds_exactly, play, words};
+use crate::scene::{Fixture, play, text_consists_of_words, words};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Number of words that each concurrent writer types.
@@ -39,7 +39,8 @@ async fn check_concurrent_writers_converge(scene: &Fixture, protocol: Protocol) 
     let editing = try_join(type_at_end(&mut ada, &by_ada), type_at_start(&mut bob, &by_bob));
     try_join(editing, scene.write(document, &by_program)).await?;
     let all: Vec<String> = [by_ada, by_bob, by_program].concat();
-    let seen = ada.until("everybody's words", |state| state.is_settled() && holds_exactly(&state.text, &all)).await?;
+    let seen =
+        ada.until("everybody's words", |state| state.is_settled() && text_consists_of_words(&state.text, &all)).await?;
     let same = bob.until("ada's text", |state| state.is_settled() && state.text == seen.text).await?;
     ensure!(same.state_vector.len() == seen.state_vector.len(), "the editors know different clients");
     eventually("the same text over gRPC", || async {
@@ -126,7 +127,7 @@ async fn stateless_messages_reach_only_other_editors_of_the_document() {
 async fn random_edits_through_two_gateways_converge() {
     play("random_edits_through_two_gateways_converge", async |scene| {
         let document = "notes/random";
-        let second = scene.cluster.lock().await.another_gateway()?;
+        let second = scene.cluster.lock().await.start_extra_gateway()?;
         let seed = seed_of_run("editors");
         let mut editors = Vec::new();
         for gateway in [&scene.gateway, &second.address] {

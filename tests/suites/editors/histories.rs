@@ -87,7 +87,7 @@ async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fix
     let end = Instant::now() + time;
     // Wait until the new cluster has raised its feature level to the latest. At a lower level the limits are smaller,
     // and editors do not send large pictures.
-    scene.cluster.lock().await.reach_latest_level().await?;
+    scene.cluster.lock().await.wait_for_latest_feature_level().await?;
     let mut played = 0;
     while played == 0 || Instant::now() < end {
         let history = History::whole(*seed);

@@ -40,7 +40,7 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             let [mut ada, mut bob] = two_editors(scene, protocol, &document).await?;
             ada.append("a;").await?;
             bob.until("the first word", |state| state.text == "a;").await?;
-            ada.send_version_2().await?;
+            ada.send_document_as_v2_update().await?;
             wait_for_denial_reason(protocol, &mut ada).await?;
             ada.append("b;").await?;
             bob.until("a word after it", |state| state.text == "a;b;").await?;
@@ -102,7 +102,7 @@ async fn an_editor_that_never_reads_does_not_block_others() {
             for _ in 0..UNREAD_BYTES / PASTE_BYTES {
                 writer.append(&paste).await?;
             }
-            reader.until_status("all that is pasted", |look| look.length == UNREAD_BYTES).await?;
+            reader.wait_for_status("all that is pasted", |look| look.length == UNREAD_BYTES).await?;
             let told = lazy.look().await?;
             ensure!(told.length < UNREAD_BYTES, "it did read");
         }

@@ -33,7 +33,8 @@ async fn import(scene: &Fixture, paper: &str, protocol: Protocol, typed: Concurr
     std::fs::write(&state, &document)?;
     let state = state.to_str().context("a folder whose name is no text")?;
 
-    let mut editor = scene.kit.open_release(protocol.newest(), scene.opening(protocol, paper), &["--state", state])?;
+    let mut editor =
+        scene.kit.start_editor_with_release(protocol.newest(), scene.opening(protocol, paper), &["--state", state])?;
     editor.event("synced").await?;
     let began = Instant::now();
     eventually("the whole text over gRPC", async || {

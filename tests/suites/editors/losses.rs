@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use conclave_tests::alone::{lose_leader, reach};
+use conclave_tests::alone::{kill_and_restart_leader, reach};
 use conclave_tests::node::{Editor, Protocol, State};
 use conclave_tests::progress::Progress;
 use futures::future::{try_join, try_join_all};
 use tokio::sync::watch;
 use tokio::time::interval;
 
-use crate::scene::{ROOM, holds_exactly, play};
+use crate::scene::{ROOM, play, text_consists_of_words};
 
 /// Interval between keystrokes. It is short, so that many edits are in flight when a process is killed.
 const KEYSTROKE: Duration = Duration::from_millis(10);
@@ -49,10 +49,12 @@ async fn type_during_fault(
 }
 
 /// Waits until every editor holds exactly these words, all in the same order.
-async fn wait_until_editors_hold_words(editors: &mut [Editor], words: &[String]) -> Result<Vec<State>> {
+async fn wait_until_editors_show_words(editors: &mut [Editor], words: &[String]) -> Result<Vec<State>> {
     let mut states = Vec::new();
     for editor in editors {
-        states.push(editor.until("all words", |state| state.is_settled() && holds_exactly(&state.text, words)).await?);
+        states.push(
+            editor.until("all words", |state| state.is_settled() && text_consists_of_words(&state.text, words)).await?,
+        );
     }
     ensure!(states.iter().all(|state| state.text == states[0].text), "the editors hold different texts");
     Ok(states)
@@ -69,12 +71,12 @@ async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
         let progress = Progress::begin();
         let typing = async {
             let losing = async {
-                lose_leader(scene.cluster.clone(), ROOM, &progress, 300).await?;
+                kill_and_restart_leader(scene.cluster.clone(), ROOM, &progress, 300).await?;
                 reach(&progress, progress.events() + 200).await;
                 Ok(())
             };
             let mut typed = type_during_fault(&mut editors, "host", losing).await?;
-            for State { look, .. } in wait_until_editors_hold_words(&mut editors, &typed).await? {
+            for State { look, .. } in wait_until_editors_show_words(&mut editors, &typed).await? {
                 ensure!(look.connects == 1, "the loss of a host was seen by an editor: {} connections", look.connects);
             }
             let losing = async {
@@ -85,7 +87,7 @@ async fn no_edit_is_lost_when_the_leader_or_gateway_is_killed() {
                 Ok(())
             };
             typed.extend(type_during_fault(&mut editors, "gateway", losing).await?);
-            let states = wait_until_editors_hold_words(&mut editors, &typed).await?;
+            let states = wait_until_editors_show_words(&mut editors, &typed).await?;
             ensure!(states.iter().all(|state| state.look.connects > 1), "the gateway's end was not seen by an editor");
             let text = scene.text(document).await?;
             ensure!(text == states[0].text, "a program reads another text: {text:?}");
@@ -116,7 +118,8 @@ async fn offline_edits_sync_after_reconnecting() {
             here.until("a word of its own", |state| state.is_settled()).await?;
             away.connect().await?;
             let words = ["rst;", "away;", "here;"].map(str::to_owned);
-            let seen = here.until("what was typed offline", |state| holds_exactly(&state.text, &words)).await?;
+            let seen =
+                here.until("what was typed offline", |state| text_consists_of_words(&state.text, &words)).await?;
             let back =
                 away.until("what the other typed", |state| state.is_settled() && state.text == seen.text).await?;
             ensure!(back.look.connects == 2, "{} connections", back.look.connects);

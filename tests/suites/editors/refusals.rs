@@ -9,7 +9,7 @@ use conclave_workload::news::ROOT;
 use conclave_workload::patience::eventually;
 use futures::future::try_join_all;
 
-use crate::scene::{Fixture, HOUR, holds_exactly, minted, name_of, now, play, rights_for_one_path};
+use crate::scene::{Fixture, HOUR, minted, name_of, now, play, rights_for_one_path, text_consists_of_words};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Waits until the gateway refuses an editor access to its document. For y-websocket, the gateway closes the socket
@@ -102,7 +102,7 @@ async fn a_read_only_editor_cannot_change_the_document() {
             // read-only editor's edits.
             writer.append("more;").await?;
             let expected = ["kept;", "not this;", "more;"].map(str::to_owned);
-            let state = reader.until("what is written", |state| holds_exactly(&state.text, &expected)).await?;
+            let state = reader.until("what is written", |state| text_consists_of_words(&state.text, &expected)).await?;
             ensure!(state.look.connects == 1, "{} connections", state.look.connects);
             ensure!(protocol == YWebsocket || state.look.unsynced > Some(0), "what was refused counts as synced");
             let text = scene.text(&document).await?;
@@ -157,7 +157,7 @@ async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
         });
         // Run the cases concurrently, because the socket of a refused editor stays open for a few seconds.
         let refused = cases.map(|(protocol, meanwhile)| async move {
-            let refused = check_reconnect_after_document_is_gone(scene, protocol, meanwhile).await;
+            let refused = check_offline_editor_does_not_recreate_document(scene, protocol, meanwhile).await;
             refused.with_context(|| format!("{}: {meanwhile:?}", protocol.name()))
         });
         try_join_all(refused).await?;
@@ -166,7 +166,7 @@ async fn an_offline_editor_does_not_recreate_a_deleted_or_renamed_document() {
     .await;
 }
 
-async fn check_reconnect_after_document_is_gone(
+async fn check_offline_editor_does_not_recreate_document(
     scene: &Fixture,
     protocol: Protocol,
     meanwhile: Meanwhile,

@@ -14,7 +14,7 @@ use conclave_workload::patience::eventually;
 use futures::future::{try_join, try_join_all};
 use serde_json::json;
 
-use crate::scene::{Fixture, HOUR, holds_exactly, minted, now, play};
+use crate::scene::{Fixture, HOUR, minted, now, play, text_consists_of_words};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Time for which an idle editor must stay connected. A provider reconnects if it has received no message for 30 s, and
@@ -31,10 +31,11 @@ const POSTER_BYTES: usize = 100 << 10;
 
 /// Opens one document with every tested release of the Yjs providers. The editors write, see each other's awareness
 /// state, lose their connections and reconnect.
-async fn edit_together(scene: &Fixture) -> Result<()> {
+async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()> {
     let document = "notes/together";
     let opened = scene.releases().into_iter().map(|release: Release| async move {
-        let mut editor = scene.kit.open_release(release, scene.opening(release.protocol, document), &[])?;
+        let mut editor =
+            scene.kit.start_editor_with_release(release, scene.opening(release.protocol, document), &[])?;
         editor.event("synced").await?;
         anyhow::Ok((release, editor))
     });
@@ -44,42 +45,43 @@ async fn edit_together(scene: &Fixture) -> Result<()> {
         words.push(format!("{};", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    wait_until_releases_hold_words(&mut editors, &words).await?;
+    wait_until_all_provider_releases_show_words(&mut editors, &words).await?;
 
     // Skip pycrdt, which does not implement awareness.
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
         let portrait = "x".repeat(PORTRAIT_BYTES);
         editor.show(json!({"user": {"name": release.package, "portrait": portrait}})).await?;
     }
-    all_see_each_other(&mut editors).await?;
+    wait_until_editors_see_all_portraits(&mut editors).await?;
 
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
         editor.cut().await?;
         words.push(format!("{} without a line;", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    for (release, state) in wait_until_releases_hold_words(&mut editors, &words).await? {
+    for (release, state) in wait_until_all_provider_releases_show_words(&mut editors, &words).await? {
         let expected = if release.protocol == Pycrdt { 1 } else { 2 };
         ensure!(state.look.connects == expected, "{}: {} connections", release.package, state.look.connects);
     }
-    all_see_each_other(&mut editors).await?;
+    wait_until_editors_see_all_portraits(&mut editors).await?;
     let text = scene.text(document).await?;
-    ensure!(holds_exactly(&text, &words), "a program reads {text:?}");
+    ensure!(text_consists_of_words(&text, &words), "a program reads {text:?}");
     Ok(())
 }
 
-async fn wait_until_releases_hold_words(
+async fn wait_until_all_provider_releases_show_words(
     editors: &mut [(Release, Editor)],
     words: &[String],
 ) -> Result<Vec<(Release, State)>> {
     let holding = editors.iter_mut().map(|(release, editor)| async move {
-        let state = editor.until("all words", |state| state.is_settled() && holds_exactly(&state.text, words)).await?;
+        let state =
+            editor.until("all words", |state| state.is_settled() && text_consists_of_words(&state.text, words)).await?;
         anyhow::Ok((*release, state))
     });
     try_join_all(holding).await
 }
 
-async fn all_see_each_other(editors: &mut [(Release, Editor)]) -> Result<()> {
+async fn wait_until_editors_see_all_portraits(editors: &mut [(Release, Editor)]) -> Result<()> {
     let seeing = editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt).map(|(_, editor)| async move {
         let sees_all = |state: &State| {
             Release::ALL.iter().all(|release| sees_user_with_portrait(state, release.package, PORTRAIT_BYTES))
@@ -105,9 +107,10 @@ async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
         // Simulate a slow token callback for Hocuspocus, the only client library that has such a callback. y-websocket
         // puts its token in the URL, and the pycrdt program takes no options.
         let options: &[&str] = if release.protocol == Hocuspocus { &["--token-takes", SLOW_TOKEN] } else { &[] };
-        let mut editor = scene.kit.open_release(release, scene.opening(release.protocol, &document), options)?;
+        let mut editor =
+            scene.kit.start_editor_with_release(release, scene.opening(release.protocol, &document), options)?;
         editor.event("synced").await?;
-        editor.stays_connected(QUIET).await?;
+        editor.assert_stays_connected(QUIET).await?;
         editor.append("still here").await?;
         eventually("what was typed after the pause", || async {
             ensure!(scene.text(&document).await? == "still here", "not yet");
@@ -124,7 +127,9 @@ async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_provider_release_edits_reconnects_and_survives_idling() {
     play("every_provider_release_edits_reconnects_and_survives_idling", async |scene| {
-        try_join(edit_together(scene), check_idle_editors_stay_connected(scene)).await.map(drop)
+        try_join(check_provider_releases_edit_one_document(scene), check_idle_editors_stay_connected(scene))
+            .await
+            .map(drop)
     })
     .await;
 }
@@ -137,7 +142,7 @@ async fn every_provider_release_reconnects_with_a_renewed_token() {
         let returning = Release::ALL.into_iter().enumerate().map(|(number, release)| async move {
             let document = format!("notes/renewed-{number}");
             let opening = EditorOptions { token: ending, ..scene.opening(release.protocol, &document) };
-            let mut editor = scene.kit.open_release(release, opening, &["--renewed", &scene.token])?;
+            let mut editor = scene.kit.start_editor_with_release(release, opening, &["--renewed", &scene.token])?;
             editor.event("synced").await?;
             editor.event("closed").await?;
             editor.append("with a new token").await?;
@@ -162,7 +167,7 @@ async fn an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop() {
     play("an_editor_with_an_invalid_token_does_not_reconnect_in_a_tight_loop", async |scene| {
         let refused = Release::ALL.into_iter().map(|release| async move {
             let opening = EditorOptions { token: "nonsense", ..scene.opening(release.protocol, "notes/refused") };
-            let mut editor = scene.kit.open_release(release, opening, &[])?;
+            let mut editor = scene.kit.start_editor_with_release(release, opening, &[])?;
             editor.event("denied").await?;
             if release.protocol == YWebsocket {
                 let closed = editor.event("closed").await?;

@@ -156,7 +156,7 @@ pub fn words(writer: &str, count: usize) -> Vec<String> {
 }
 
 /// Returns true if the text consists of exactly these words, in any order.
-pub fn holds_exactly<'a>(text: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
+pub fn text_consists_of_words<'a>(text: &str, words: impl IntoIterator<Item = &'a String>) -> bool {
     let found: Vec<&str> = text.split_inclusive(';').collect();
     let words: Vec<&str> = words.into_iter().map(String::as_str).collect();
     found.len() == words.len() && BTreeSet::from_iter(found) == BTreeSet::from_iter(words)

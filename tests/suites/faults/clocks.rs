@@ -30,7 +30,7 @@ fn a_wall_clock_jump_does_not_change_lease_expiry() {
         scene.evidence.require("a host lived in another time", 2);
         for seconds in [TWO_HOURS, -TWO_HOURS] {
             let host = scene.site.cluster().leader_of("timed").await?;
-            let off = lease_error_across_clock_jump(scene, &client, host, seconds).await?;
+            let off = measure_lease_expiry_error_with_clock_jump(scene, &client, host, seconds).await?;
             scene.evidence.fact(format!("a lease over a jump to {seconds} s"), format!("{off:?} off"));
             scene.check_writes_succeed().await?;
             // Stop the host, which makes it write log lines. The timestamps of those lines prove that the host's clock
@@ -40,7 +40,7 @@ fn a_wall_clock_jump_does_not_change_lease_expiry() {
             scene.evidence.saw("a host lived in another time");
             scene.site.start_host(host)?;
             scene.site.wait_until_replicated(RECOVER_WITHIN).await?;
-            let off = lease_error_across_clock_jump(scene, &client, host, 0).await?;
+            let off = measure_lease_expiry_error_with_clock_jump(scene, &client, host, 0).await?;
             scene.evidence.fact(format!("a lease over a jump back from {seconds} s"), format!("{off:?} off"));
             scene.check_writes_succeed().await?;
         }
@@ -64,7 +64,12 @@ fn check_clock_offset(log: &str, seconds: i64) -> Result<()> {
 }
 
 /// Makes a host's clock jump during a lease. Returns the difference between the lease's actual and requested duration.
-async fn lease_error_across_clock_jump(scene: &mut Fixture, client: &Client, host: usize, to: i64) -> Result<Duration> {
+async fn measure_lease_expiry_error_with_clock_jump(
+    scene: &mut Fixture,
+    client: &Client,
+    host: usize,
+    to: i64,
+) -> Result<Duration> {
     let queue = "rooms/timed/queues/jobs";
     let items = vec![NewItem { body: to.to_string().into(), ..Default::default() }];
     client.send_items(SendItemsRequest { parent: queue.into(), items, ..Default::default() }).await?;

@@ -62,7 +62,7 @@ fn a_leader_behind_a_one_way_partition_is_replaced() {
             let began = Instant::now();
             for peer in (0..HOSTS).filter(|peer| *peer != leader) {
                 let (from, to) = if is_heard { (peer, leader) } else { (leader, peer) };
-                scene.site.network()?.cut_one_way(from, to)?;
+                scene.site.network()?.drop_packets_one_way(from, to)?;
             }
             scene.check_writes_succeed().await?;
             hold(scene, began, leader).await?;

@@ -86,7 +86,7 @@ impl Pair {
     }
 
     /// Checks that the windows contacted only `host` and logged no console errors or warnings.
-    async fn check_requests_and_console(&mut self, host: &str) -> Result<()> {
+    async fn check_no_foreign_requests_or_console_errors(&mut self, host: &str) -> Result<()> {
         let heard = self.browser.heard().await?;
         ensure!(heard.hosts == [host], "requests went to {:?}, and not only to {host}", heard.hosts);
         ensure!(heard.complaints.is_empty(), "{:?}", heard.complaints);
@@ -112,16 +112,16 @@ async fn edits_in_one_browser_window_appear_in_the_other() -> Result<()> {
     let test = async {
         let dev = Dev::start().await?;
         let mut pair = Pair::open(&kit, &dev.link).await?;
-        write_to_each_other(&mut pair).await?;
+        check_windows_see_each_others_writes(&mut pair).await?;
         save_screenshot(&mut pair.browser).await?;
-        check_delete_reload_and_close(&mut pair).await?;
+        check_text_deletion_window_reload_and_window_close(&mut pair).await?;
         check_generated_name_survives_reloads(&mut pair.browser, &dev.link).await?;
-        pair.check_requests_and_console(dev.host()).await
+        pair.check_no_foreign_requests_or_console_errors(dev.host()).await
     };
     timeout(TEST_WITHIN, test).await.context("the test took too long")?
 }
 
-async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
+async fn check_windows_see_each_others_writes(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let seen = pair.browser.read(ada).await?;
     ensure!(seen.title.starts_with(ROOM), "the title is {:?}", seen.title);
@@ -147,7 +147,7 @@ async fn write_to_each_other(pair: &mut Pair) -> Result<()> {
 
 /// Checks three things in the browser: deleting text becomes durable, a reloaded window rejoins the room, and the user
 /// of a closed window leaves the room.
-async fn check_delete_reload_and_close(pair: &mut Pair) -> Result<()> {
+async fn check_text_deletion_window_reload_and_window_close(pair: &mut Pair) -> Result<()> {
     let (ada, bela) = (pair.ada, pair.bela);
     let before = pair.browser.read(ada).await?.revision;
     pair.browser.write(ada, "!?").await?;
@@ -179,13 +179,13 @@ async fn check_generated_name_survives_reloads(browser: &mut Browser, link: &str
 async fn the_page_loses_no_edits_when_the_leader_is_killed() {
     let Some(kit) = kit("the_page_loses_no_edits_when_the_leader_is_killed") else { return };
     with_cluster(|cluster| async move {
-        let test = type_through_the_loss_of_a_leader(&kit, cluster);
+        let test = check_typing_survives_leader_kill(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
     .await;
 }
 
-async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
+async fn check_typing_survives_leader_kill(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
     let (client, token, address) = {
         let cluster = cluster.lock().await;
         (cluster.client_with_room("program", ROOM).await?, cluster.token("page").await?, cluster.address())
@@ -213,7 +213,7 @@ async fn type_through_the_loss_of_a_leader(kit: &Kit, cluster: Arc<Mutex<Cluster
     // Check that the page still lists both users as present. The old leader kept the participant list only in memory,
     // so this passes only if the gateway sent the list again to the new leader.
     pair.both("that nobody went with the leader", |seen| seen.people == ["Ada", "Bela"]).await?;
-    pair.check_requests_and_console(address.trim_start_matches("http://")).await?;
+    pair.check_no_foreign_requests_or_console_errors(address.trim_start_matches("http://")).await?;
     let panics = cluster.lock().await.panics();
     ensure!(panics.is_empty(), "{panics:?}");
     Ok(())

@@ -26,13 +26,13 @@ const PARAGRAPH: &str = "This paragraph was typed below a picture of 5 MB.";
 async fn the_page_says_why_an_edit_is_not_saved() {
     let Some(kit) = kit("the_page_says_why_an_edit_is_not_saved") else { return };
     with_cluster(|cluster| async move {
-        let test = write_into_a_full_document(&kit, cluster);
+        let test = check_page_explains_edit_refused_by_full_document(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
     .await;
 }
 
-async fn write_into_a_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
+async fn check_page_explains_edit_refused_by_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
     let (client, token, address) = {
         let cluster = cluster.lock().await;
         (cluster.client_with_room("program", ROOM).await?, cluster.token("page").await?, cluster.address())
@@ -47,7 +47,7 @@ async fn write_into_a_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> 
     browser.until(window, "a refusal", |seen| seen.durability == "refused").await?;
     let is_reason =
         |texts: &[String]| texts.iter().all(|text| text.starts_with("Not saved: the document would be over"));
-    browser.until_texts(window, "#durability", is_reason).await?;
+    browser.wait_for_element_texts(window, "#durability", is_reason).await?;
 
     browser.press(window, "Control+Z").await?;
     browser.until(window, "that the refusal is over", |seen| seen.durability == "kept").await?;
@@ -76,18 +76,18 @@ async fn fill(client: &Client, document: &str) -> Result<()> {
 async fn tiptap_shows_why_a_pasted_picture_is_not_saved() {
     let Some(kit) = kit("tiptap_shows_why_a_pasted_picture_is_not_saved") else { return };
     with_cluster(|cluster| async move {
-        let test = paste_a_large_picture(&kit, cluster);
+        let test = check_page_explains_refused_large_picture(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
     .await;
 }
 
-async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
+async fn check_page_explains_refused_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
     let (client, token, address) = {
         let cluster = cluster.lock().await;
         (cluster.client_with_room("program", ROOM).await?, cluster.token("writer").await?, cluster.address())
     };
-    cluster.lock().await.reach_latest_level().await?;
+    cluster.lock().await.wait_for_latest_feature_level().await?;
     let mut browser = kit.start()?;
     let page = browser.serve("tiptap").await?;
     let socket = address.replacen("http", "ws", 1);
@@ -96,18 +96,18 @@ async fn paste_a_large_picture(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Resul
     let reader = browser.open(&url, WindowOptions { width: 560, height: 420, ..DARK }).await?;
     let is_saved = |texts: &[String]| texts == ["Saved"];
     for window in [writer, reader] {
-        browser.until_texts(window, "#saved", is_saved).await?;
+        browser.wait_for_element_texts(window, "#saved", is_saved).await?;
     }
 
     browser.paste_picture(writer, PICTURE_BYTES).await?;
     browser.write(writer, PARAGRAPH).await?;
     let reason = "Not saved: a picture of 5 MB in `default`; at most 3 MB";
-    browser.until_texts(writer, "#refusal", |texts| texts == [reason]).await?;
-    browser.until_texts(writer, "#saved", is_saved).await?;
+    browser.wait_for_element_texts(writer, "#refusal", |texts| texts == [reason]).await?;
+    browser.wait_for_element_texts(writer, "#saved", is_saved).await?;
     for window in [writer, reader] {
-        browser.until_texts(window, ".tiptap p", |texts| texts.iter().any(|text| text == PARAGRAPH)).await?;
+        browser.wait_for_element_texts(window, ".tiptap p", |texts| texts.iter().any(|text| text == PARAGRAPH)).await?;
         // Check that the refused picture is not shown: its image element remains, but has no `src`.
-        browser.until_texts(window, ".tiptap img[src]", |pictures| pictures.is_empty()).await?;
+        browser.wait_for_element_texts(window, ".tiptap img[src]", |pictures| pictures.is_empty()).await?;
     }
     save_screenshot(&mut browser).await?;
 

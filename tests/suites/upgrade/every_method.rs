@@ -21,15 +21,15 @@ macro_rules! request {
 
 /// Creates the room, calls every API method in it, and deletes the room. Fails if this function missed a method that
 /// exists at the first feature level.
-pub async fn call_all(client: &Client, room: &str) -> Result<()> {
+pub async fn call_all_released_methods(client: &Client, room: &str) -> Result<()> {
     let mut caller = Caller { client, room, session: None, called: BTreeSet::new(), framed: BTreeSet::new() };
     caller.unary(request!(CreateRoomRequest { name: room })).await?;
     caller.unary(GetLimitsRequest {}).await?;
     caller.unary(ListRoomsRequest::default()).await?;
-    caller.use_room("unary").await?;
+    caller.call_all_methods_inside_room("unary").await?;
     caller.session = Some(Session::open(client, room).await?);
     caller.called.insert(ClientFrame::METHOD.name);
-    caller.use_room("framed").await?;
+    caller.call_all_methods_inside_room("framed").await?;
     caller.unary(request!(DeleteRoomRequest { name: room })).await?;
 
     for method in METHODS.iter().filter(|method| method.feature_level == FeatureLevel::FIRST) {
@@ -53,18 +53,18 @@ struct Caller<'a> {
 }
 
 impl Caller<'_> {
-    async fn use_room(&mut self, name: &str) -> Result<()> {
+    async fn call_all_methods_inside_room(&mut self, name: &str) -> Result<()> {
         let room = self.room;
         self.call(request!(UpdateRoomRequest { name: room, metadata: [("by".to_owned(), name.to_owned())] })).await?;
         let read = self.call(request!(GetRoomRequest { name: room })).await?.room.context("a room")?;
         ensure!(read.metadata["by"] == name, "{read:?}");
-        self.use_queue(&format!("{room}/queues/{name}")).await?;
-        self.use_document(&format!("{room}/documents/{name}")).await?;
-        self.use_messages_and_presence().await?;
+        self.call_queue_methods(&format!("{room}/queues/{name}")).await?;
+        self.call_document_methods(&format!("{room}/documents/{name}")).await?;
+        self.call_message_and_participant_methods().await?;
         self.stream(request!(WatchRoomRequest { name: room })).await
     }
 
-    async fn use_queue(&mut self, queue: &str) -> Result<()> {
+    async fn call_queue_methods(&mut self, queue: &str) -> Result<()> {
         let other = format!("{queue}-other");
         self.call(request!(CreateQueueRequest { name: queue })).await?;
         let settings = QueueSettings { max_attempts: Some(9), ..Default::default() };
@@ -94,7 +94,7 @@ impl Caller<'_> {
         Ok(())
     }
 
-    async fn use_document(&mut self, name: &str) -> Result<()> {
+    async fn call_document_methods(&mut self, name: &str) -> Result<()> {
         // Client 1 inserts "hi" into the text `t`.
         let update = Bytes::from_static(&[1, 1, 1, 0, 4, 1, 1, b't', 2, b'h', b'i', 0]);
         self.call(request!(PushUpdateRequest { name: name, update: update })).await?;
@@ -121,7 +121,7 @@ impl Caller<'_> {
         Ok(())
     }
 
-    async fn use_messages_and_presence(&mut self) -> Result<()> {
+    async fn call_message_and_participant_methods(&mut self) -> Result<()> {
         let (room, message) = (self.room, request!(NewMessage { body: "hello" }));
         self.call(request!(PostMessageRequest { parent: room, message: message.clone() })).await?;
         self.stream(request!(FollowMessagesRequest { parent: room })).await?;

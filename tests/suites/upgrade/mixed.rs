@@ -20,7 +20,7 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     site.wait_until_replicated(REPLICATED_WITHIN).await?;
     let cluster = site.cluster();
     let token = cluster.token("writer").await?;
-    let old_gateway = cluster.another_gateway_with_binary(released)?;
+    let old_gateway = cluster.start_extra_gateway_with_binary(released)?;
     let new_client = connect(&cluster.address(), &token).await?;
     let old_client = connect(&old_gateway.address, &token).await?;
     let mut old_hosts: Vec<&str> = (0..old).map(|host| cluster.host_address(host)).collect();
@@ -29,21 +29,24 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
 
     for leader in 0..HOSTS {
         for (gateway, client) in [("new", &new_client), ("old", &old_client)] {
-            let room = room_led_by(cluster, leader, gateway).await?;
-            let served = every_method::call_all(client, &room).await;
+            let room = unused_room_name_in_shard_led_by(cluster, leader, gateway).await?;
+            let served = every_method::call_all_released_methods(client, &room).await;
             served.with_context(|| format!("host {leader} leads, {old} hosts are old, the gateway is {gateway}"))?;
         }
-        let room = room_led_by(cluster, leader, "refusing").await?;
+        let room = unused_room_name_in_shard_led_by(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
-        let mut refusals = call_new_methods(&new_client, &room).await;
+        let mut refusals = call_methods_added_after_release(&new_client, &room).await;
         refusals.extend(open_new_streams(&new_client, &room).await);
-        refusals.extend(send_new_frames(&new_client, &room).await?);
+        refusals.extend(send_frames_added_after_release(&new_client, &room).await?);
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // Also send the new kinds of frames through an old gateway, which forwards them to the leader. A leader of the
         // new version must refuse the frames. On this path, the error does not list the hosts that run the old version.
         if leader >= old {
-            send_new_frames(&old_client, &room).await?.into_iter().try_for_each(|refusal| check(refusal, ""))?;
+            send_frames_added_after_release(&old_client, &room)
+                .await?
+                .into_iter()
+                .try_for_each(|refusal| check(refusal, ""))?;
             check(subscribe_to_state(&old_client, &room).await?, "")?;
         }
     }
@@ -66,7 +69,7 @@ async fn connect(address: &str, token: &str) -> Result<Client> {
 }
 
 /// Returns the name of a room that does not exist yet, in a shard that this host leads.
-async fn room_led_by(cluster: &Cluster, host: usize, prefix: &str) -> Result<String> {
+async fn unused_room_name_in_shard_led_by(cluster: &Cluster, host: usize, prefix: &str) -> Result<String> {
     for number in 0..200 {
         let room = format!("{prefix}-{host}-{number}");
         if cluster.leader_of(&room).await? == host {
@@ -88,7 +91,7 @@ fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
 
 /// Returns a minimal request for a method that was added after the first feature level, or `None` for an older method.
 /// The request sets only its resource name.
-fn request_if_new<R: Call>(room: &str) -> Option<R> {
+fn minimal_request_if_method_is_new<R: Call>(room: &str) -> Option<R> {
     // Use a resource name that is valid for the method's service. An invalid name would be refused before the feature
     // level is checked.
     let resource = match R::METHOD.path {
@@ -104,9 +107,9 @@ fn request_if_new<R: Call>(room: &str) -> Option<R> {
 
 macro_rules! calls {
     ($($method:ident($request:ident) -> $response:ident;)*) => {
-        async fn call_new_methods(client: &Client, room: &str) -> Vec<Refusal> {
+        async fn call_methods_added_after_release(client: &Client, room: &str) -> Vec<Refusal> {
             let mut refusals = Vec::new();
-            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push((v1::$request::METHOD.name, client.call(request).await.err()));
             })*
             refusals
@@ -120,7 +123,7 @@ macro_rules! streams {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
         async fn open_new_streams(client: &Client, room: &str) -> Vec<Refusal> {
             let mut refusals = Vec::new();
-            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push(open_stream(client, request).await);
             })*
             refusals
@@ -143,9 +146,9 @@ async fn subscribe_to_state(client: &Client, room: &str) -> Result<Refusal> {
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn send_new_frames(client: &Client, room: &str) -> Result<Vec<Refusal>> {
+        async fn send_frames_added_after_release(client: &Client, room: &str) -> Result<Vec<Refusal>> {
             let (session, mut refusals) = (Session::open(client, room).await?, Vec::new());
-            $(if let Some(request) = request_if_new::<v1::$request>(room) {
+            $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push((v1::$request::METHOD.name, session.call(request).await.err()));
             })*
             let request = v1::GetRoomRequest { name: room.to_owned(), ..Default::default() };

@@ -153,7 +153,7 @@ impl Contention {
                 .detail(format!("{slowest_count} and {median_count} increments")),
             checked("longest", longest.as_secs_f64() * 1e3, "ms", LONGEST_MS_TARGET),
         ];
-        rows.extend(self.round.processor_costs(TITLE, &config(), &Budget::default()));
+        rows.extend(self.round.cpu_cost_rows(TITLE, &config(), &Budget::default()));
         rows
     }
 }

@@ -16,7 +16,7 @@ use super::work::{Form, System};
 /// Starts a cluster and waits for the feature level that key-value state needs.
 pub async fn start_cluster() -> Result<Bench> {
     let bench = Bench::start().await?;
-    bench.cluster.reach_latest_level().await?;
+    bench.cluster.wait_for_latest_feature_level().await?;
     Ok(bench)
 }
 

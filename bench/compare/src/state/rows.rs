@@ -119,9 +119,9 @@ impl<'a> Series<'a> {
         );
         let rate = Row::new(title, &config, round.rate(), self.work.unit()).latency(&round.latency_us);
         let mut rows = vec![rate.detail(detail)];
-        rows.extend(round.processor_costs(title, &config, &Budget::default()));
+        rows.extend(round.cpu_cost_rows(title, &config, &Budget::default()));
         if matches!(self.work, Work::Put { .. } | Work::CompareAndSet { .. }) {
-            rows.extend(round.disk_costs(title, &config));
+            rows.extend(round.disk_cost_rows(title, &config));
         }
         rows
     }

@@ -10,7 +10,7 @@ use conclave_bench::bench::Span;
 use conclave_bench::load::{Progress, Tally};
 use conclave_bench::ratio::Ratios;
 use conclave_bench::report::{Row, Target};
-use conclave_bench::usage::BackgroundLoad;
+use conclave_bench::usage::UnrelatedCpuMeter;
 use conclave_types::limits::DEFAULT_MAX_CHANGES;
 use futures::{StreamExt, TryStreamExt, stream};
 use tokio::time::Instant;
@@ -68,16 +68,16 @@ pub async fn run() -> Result<Vec<Row>> {
     // The reads come first. Overwritten values would slow the reads of the small room, and so improve the ratio.
     let mut rows = Vec::new();
     for operation in [Operation::Get, Operation::List] {
-        rows.extend(measure(&mut rooms, operation, BackgroundLoad::begin(&processes)?).await?);
+        rows.extend(measure(&mut rooms, operation, UnrelatedCpuMeter::begin(&processes)?).await?);
     }
     // Each put in the large room also deletes the room's oldest kept change. Bring the small room into the same state.
     rooms[0].put_in_key_order(DEFAULT_MAX_CHANGES as usize).await?;
-    rows.extend(measure(&mut rooms, Operation::Put, BackgroundLoad::begin(&processes)?).await?);
+    rows.extend(measure(&mut rooms, Operation::Put, UnrelatedCpuMeter::begin(&processes)?).await?);
     Ok(rows)
 }
 
 /// Times one operation in the small and in the large room, and builds its rows.
-async fn measure(rooms: &mut [Room; 2], operation: Operation, others: BackgroundLoad) -> Result<Vec<Row>> {
+async fn measure(rooms: &mut [Room; 2], operation: Operation, others: UnrelatedCpuMeter) -> Result<Vec<Row>> {
     let title = operation.title();
     println!("{title} for {} s", operation.length().as_secs());
     let mut periods = Vec::new();

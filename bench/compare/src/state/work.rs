@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use conclave_bench::bench::{Span, length_from_env};
+use conclave_bench::bench::{Span, measurement_duration_from_env};
 use conclave_bench::load::{Bodies, Progress, Tally};
 use tokio::time::Instant;
 
@@ -124,7 +124,7 @@ impl Work {
 /// Returns the tally of a round that begins after the warm-up.
 pub fn tally_after_warm_up() -> Result<Tally> {
     let from = Instant::now() + WARM_UP;
-    let until = from + length_from_env()?.unwrap_or(ROUND);
+    let until = from + measurement_duration_from_env()?.unwrap_or(ROUND);
     Ok(Tally::new(Span { from, until }, Progress::default()))
 }
 

@@ -48,7 +48,7 @@ pub async fn round(site: &impl Site, document: &str, peers: usize, pace: Pace) -
     }
     let writer = Client::open(&address).await?.into_writer();
     let processes = site.processes().await?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let begun = Instant::now();
     let (seen, sight) = watch::channel(0);
     let over = CancellationToken::new();

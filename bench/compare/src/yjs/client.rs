@@ -14,7 +14,7 @@ use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-use super::update::{Held, Reader, put_bytes, put_number};
+use super::update::{Held, Reader, put_length_prefixed_bytes, put_varint};
 
 /// Size of each client's read buffer. The buffer is small, because up to a thousand clients each allocate one, even
 /// when idle.
@@ -56,13 +56,13 @@ impl Address {
     }
 
     /// Returns the authentication message that Hocuspocus expects first.
-    fn token_message(&self) -> Option<Vec<u8>> {
+    fn hocuspocus_auth_message(&self) -> Option<Vec<u8>> {
         let Dialect::Hocuspocus { name } = &self.dialect else { return None };
         let mut message = Vec::new();
-        put_bytes(&mut message, name.as_bytes());
-        put_number(&mut message, AUTH);
-        put_number(&mut message, TOKEN);
-        put_bytes(&mut message, self.token.as_bytes());
+        put_length_prefixed_bytes(&mut message, name.as_bytes());
+        put_varint(&mut message, AUTH);
+        put_varint(&mut message, TOKEN);
+        put_length_prefixed_bytes(&mut message, self.token.as_bytes());
         Some(message)
     }
 }
@@ -97,7 +97,7 @@ impl Client {
         let config = WebSocketConfig::default().read_buffer_size(READ_BUFFER_BYTES);
         let (socket, _) = client_async_with_config(&url, stream, Some(config)).await?;
         let mut client = Client { socket, dialect: address.dialect.clone(), held: Held::default() };
-        for first in address.token_message().into_iter().chain([client.dialect.sync_step_1(&NOTHING_KNOWN)]) {
+        for first in address.hocuspocus_auth_message().into_iter().chain([client.dialect.sync_step_1(&NOTHING_KNOWN)]) {
             client.socket.feed(Message::Binary(first.into())).await?;
         }
         client.socket.flush().await?;

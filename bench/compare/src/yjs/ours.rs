@@ -18,7 +18,7 @@ use futures::stream::{FuturesOrdered, FuturesUnordered};
 use tokio::time::{Instant, sleep};
 
 use super::client::{Address, Client};
-use super::paper::{Paper, open_once};
+use super::paper::{Paper, time_one_document_open};
 use super::sites::Site;
 use crate::cluster::Processes;
 
@@ -67,7 +67,7 @@ impl Ours {
 
     /// Replays the recorded editing trace through Conclave's gRPC API, while one other client reads the updates.
     pub async fn grpc(&self, paper: &Paper) -> Result<Round> {
-        document::paper_round(&self.bench, "grpc", 1, paper.updates.clone()).await
+        document::measure_trace_replay_round(&self.bench, "grpc", 1, paper.updates.clone()).await
     }
 
     /// Measures opening a document that is not in memory. The room's leader is stopped first, so the new leader must
@@ -80,11 +80,11 @@ impl Ours {
             let leader = self.bench.cluster.leader_of(ROOM).await?;
             self.bench.cluster.stop_host(leader).await?;
             self.bench.cluster.start_host(leader)?;
-            self.bench.all_caught_up().await?;
+            self.bench.wait_until_hosts_caught_up().await?;
             Client::open(&self.address(&format!("cold-{change}"))).await?.leave().await;
             let counted = tally.clone();
             let probe = Probe::begin(&[], self.processes().await?, 0, &counted).await?;
-            open_once(&self.address(document), paper.end(), &mut tally).await?;
+            time_one_document_open(&self.address(document), paper.end(), &mut tally).await?;
             used = Some(probe.end().await?);
         }
         Ok(Round { latency_us: tally.latency_us, used: used.context("nothing was opened")? })
@@ -97,7 +97,7 @@ impl Ours {
         for host in 0..HOSTS {
             self.bench.cluster.stop_host(host).await?;
             self.bench.cluster.start_host(host)?;
-            self.bench.all_caught_up().await?;
+            self.bench.wait_until_hosts_caught_up().await?;
         }
         Client::open(&self.document_address_in_room(IDLE_ROOM, "first")).await?.leave().await;
         sleep(SETTLE).await;
@@ -121,7 +121,7 @@ impl Ours {
         let mut flying = FuturesOrdered::new();
         for index in 0..IDLE_DOCUMENTS {
             let name = format!("rooms/{IDLE_ROOM}/documents/{index}");
-            let update = idle_document(index as u64)?;
+            let update = update_inserting_random_text(index as u64)?;
             flying.push_back(session.push_update(PushUpdateRequest { name, update, ..Default::default() }));
             if flying.len() == AT_ONCE {
                 flying.next().await.context("a reply")??;
@@ -164,7 +164,7 @@ impl Site for Ours {
 }
 
 /// Returns an update that inserts nearly incompressible text.
-fn idle_document(seed: u64) -> Result<Bytes> {
+fn update_inserting_random_text(seed: u64) -> Result<Bytes> {
     let text: String = incompressible_bytes(seed, IDLE_BYTES).iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     Ok(Replica::new(YjsClient(1)).insert("text", 0, &text)?)
 }

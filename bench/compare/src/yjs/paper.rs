@@ -117,7 +117,7 @@ async fn send_trace_updates(mut writer: Writer, paper: Paper, mut sight: watch::
 /// Measures the time from connecting to having the whole document, with clients that reconnect in a loop.
 pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usize) -> Result<Round> {
     let processes = site.processes().await?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let open = |_| tokio::spawn(open_until_round_ends(site.address(document), paper.end, tally.clone()));
     let tasks: Vec<_> = (0..clients).map(open).collect();
     let used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
@@ -129,12 +129,12 @@ pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usiz
 
 async fn open_until_round_ends(address: Address, end: Held, mut tally: Tally) -> Result<Tally> {
     while Instant::now() < tally.span.until {
-        open_once(&address, end, &mut tally).await?;
+        time_one_document_open(&address, end, &mut tally).await?;
     }
     Ok(tally)
 }
 
-pub async fn open_once(address: &Address, end: Held, tally: &mut Tally) -> Result<()> {
+pub async fn time_one_document_open(address: &Address, end: Held, tally: &mut Tally) -> Result<()> {
     let begun = Instant::now();
     let client = Client::open(address).await?;
     tally.done(begun, Instant::now());

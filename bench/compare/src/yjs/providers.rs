@@ -21,7 +21,7 @@ const PROGRAM: &str = include_str!("../../yjs/providers.mjs");
 const READY_WITHIN: Duration = Duration::from_secs(30);
 
 pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round> {
-    let span = Span::after_warm_up()?;
+    let span = Span::starting_after_warm_up()?;
     let (warm_up, round) = (span.from - Instant::now(), span.until - span.from);
     let address = site.address(document);
     let [program, bound @ ..] = KILL_WITH_PARENT;
@@ -40,7 +40,7 @@ pub async fn round(site: &impl Site, kit: &Kit, document: &str) -> Result<Round>
     // The first entry of `processes` is the load generator, normally this program. In this workload the Node process
     // generates the load, so measure the Node process instead.
     processes[0].1 = node.id().context("the providers' process ended")?;
-    let mut tally = Tally::new(Span::after_warm_up()?, Progress::default());
+    let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());
     let mut used = Probe::usage_during_round(&[], processes, 0, &tally).await?;
     let result = timeout(READY_WITHIN, lines.next_line()).await.context("the providers do not end")??;
     let latencies: Vec<f64> = serde_json::from_str(&result.context("the providers' process ended")?)?;

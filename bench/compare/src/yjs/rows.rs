@@ -105,7 +105,7 @@ fn figures(work: Work, turns: &Turns<System, Turn>, kit: &Kit) -> Vec<Row> {
     let row = Row::new(title, &config, round.rate(), work.unit(Figure::Rate)).detail(detail);
     let has_latency = !round.latency_us.is_empty();
     let mut rows = vec![if has_latency { row.latency(&round.latency_us) } else { row }];
-    rows.extend(round.processor_costs(title, &config, &Budget::default()));
+    rows.extend(round.cpu_cost_rows(title, &config, &Budget::default()));
     let (name, version, fsync) = (turns.system.name(), turns.system.version(kit), turns.system.fsync());
     rows.into_iter().map(|row| row.of(name, &version, fsync)).collect()
 }

@@ -83,7 +83,7 @@ impl Peer {
     }
 
     /// Starts the y-websocket server, which keeps documents only in memory.
-    pub async fn y_websocket(kit: &Kit) -> Result<Peer> {
+    pub async fn start_y_websocket_server(kit: &Kit) -> Result<Peer> {
         let address = free_address()?;
         let (host, port) = address.rsplit_once(':').context("an address without a port")?;
         let mut command = kit.node().to_vec();

@@ -38,7 +38,7 @@ impl Held {
             let structs = reader.number()?;
             let (_client, mut clock) = (reader.number()?, reader.number()?);
             for _ in 0..structs {
-                clock += reader.length_of_struct()?;
+                clock += reader.read_yjs_struct_clock_length()?;
             }
             self.clock = self.clock.max(clock);
         }
@@ -63,30 +63,30 @@ impl Held {
 pub fn typed(index: u64) -> Vec<u8> {
     let clock = index * TYPED;
     let mut update = vec![1, 1, TYPIST];
-    put_number(&mut update, clock);
+    put_varint(&mut update, clock);
     match clock.checked_sub(1) {
         Some(left) => {
             update.extend([(HAS_LEFT | STRING) as u8, TYPIST]);
-            put_number(&mut update, left);
+            put_varint(&mut update, left);
         }
         None => {
             update.extend([STRING as u8, 1]);
-            put_bytes(&mut update, ROOT);
+            put_length_prefixed_bytes(&mut update, ROOT);
         }
     }
     let text: Vec<u8> = (clock..clock + TYPED).map(|at| b'a' + (at * 7 % 26) as u8).collect();
-    put_bytes(&mut update, &text);
+    put_length_prefixed_bytes(&mut update, &text);
     update.push(0);
     update
 }
 
-pub fn put_bytes(to: &mut Vec<u8>, bytes: &[u8]) {
-    put_number(to, bytes.len() as u64);
+pub fn put_length_prefixed_bytes(to: &mut Vec<u8>, bytes: &[u8]) {
+    put_varint(to, bytes.len() as u64);
     to.extend_from_slice(bytes);
 }
 
 /// Appends `number` as a varint: seven bits per byte, lowest first.
-pub fn put_number(to: &mut Vec<u8>, mut number: u64) {
+pub fn put_varint(to: &mut Vec<u8>, mut number: u64) {
     while number > 0x7f {
         to.push(number as u8 | 0x80);
         number >>= 7;
@@ -94,7 +94,7 @@ pub fn put_number(to: &mut Vec<u8>, mut number: u64) {
     to.push(number as u8);
 }
 
-/// Reads what [`put_number`] and [`put_bytes`] write.
+/// Reads what [`put_varint`] and [`put_length_prefixed_bytes`] write.
 pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -124,7 +124,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    fn length_of_struct(&mut self) -> Result<u64> {
+    fn read_yjs_struct_clock_length(&mut self) -> Result<u64> {
         let info = self.read_single_byte()?;
         if matches!(info & KIND, GARBAGE | SKIPPED) {
             return self.number();

@@ -93,11 +93,11 @@ fn token_created_by_another_library_is_accepted() {
     claims["team"] = json!("research");
     claims["aud"] = json!("anybody");
     let claims = verify(&hs256(&claims), &keys(), NOW).expect("a valid token");
-    assert!(claims.may_send(&"jobs".parse().expect("a queue")) && claims.may_list_queues());
-    assert!(!claims.may_send(&"more".parse().expect("a queue")) && !claims.may_read_rooms());
+    assert!(claims.may_send_to_queue(&"jobs".parse().expect("a queue")) && claims.may_list_queues());
+    assert!(!claims.may_send_to_queue(&"more".parse().expect("a queue")) && !claims.may_read_rooms());
     assert!(claims.may_broadcast() && claims.may_list_participants());
     assert!(claims.may_send_messages() && claims.may_read_messages());
-    assert!(!claims.may_open(&"notes/a".parse().expect("a path")));
+    assert!(!claims.may_open_document(&"notes/a".parse().expect("a path")));
     assert_eq!(claims.role, Role::Agent);
 }
 
@@ -117,10 +117,10 @@ fn token_with_a_state_section_grants_only_its_paths() {
     let claims = verify_with_api_scope(scope).expect("a valid token");
     for (key, expected) in [("config/a", (true, false)), ("locks/a", (true, true)), ("other", (false, false))] {
         let key = key.parse().expect("a key");
-        assert_eq!((claims.may_read_entry(&key), claims.may_write_entry(&key)), expected, "{key}");
+        assert_eq!((claims.may_read_state_entry(&key), claims.may_write_state_entry(&key)), expected, "{key}");
     }
-    assert!(claims.may_read_prefix(&"config/".parse().expect("a prefix")));
-    assert!(!claims.may_read_prefix(&"".parse().expect("a prefix")));
+    assert!(claims.may_read_state_entries_with_prefix(&"config/".parse().expect("a prefix")));
+    assert!(!claims.may_read_state_entries_with_prefix(&"".parse().expect("a prefix")));
     assert!(!claims.may_open_any_document());
 }
 
@@ -128,7 +128,7 @@ fn token_with_a_state_section_grants_only_its_paths() {
 fn token_with_only_the_sections_of_version_0_1_0_grants_no_state() {
     let scope = json!({"rooms": {"write": true}, "queues": {}, "messaging": {}, "sync": {}});
     let claims = verify_with_api_scope(scope).expect("a valid token");
-    assert!(claims.may_open_any_document() && !claims.may_read_any_entry());
+    assert!(claims.may_open_any_document() && !claims.may_read_any_state_entry());
 }
 
 #[test]

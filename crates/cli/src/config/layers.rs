@@ -102,7 +102,7 @@ impl Layers {
             let source = Source::Environment { variable: variable.clone() };
             match options::find(section, &name.to_lowercase()) {
                 Some(spec) if spec.variable() == *variable => self.set(spec, value.clone(), source),
-                _ if is_service_link(name) => {}
+                _ if is_kubernetes_service_variable(name) => {}
                 _ => {
                     return Err(ConfigError::UnknownName {
                         name: format!("{}.{}", section.name(), name.to_lowercase()),
@@ -168,7 +168,7 @@ fn describe_toml_type(kind: Kind) -> Rule {
 /// True if Kubernetes set this environment variable. Kubernetes sets variables for each service of the namespace: a
 /// service called `conclave-host` produces `CONCLAVE_HOST_SERVICE_HOST` and similar names. These names look like
 /// misspelt Conclave options, but must be ignored instead of rejected.
-fn is_service_link(name: &str) -> bool {
+fn is_kubernetes_service_variable(name: &str) -> bool {
     let after_port = |rest: &str| rest.is_empty() || rest.starts_with('_');
     name == "SERVICE_HOST"
         || name.strip_prefix("SERVICE_PORT").is_some_and(after_port)

@@ -86,7 +86,7 @@ pub fn timing(text: &str) -> Result<Duration, Rule> {
 
 /// Parses the interval between automatic document versions, in seconds. Returns `None` for 0, which disables automatic
 /// versions.
-pub fn version_interval(text: &str) -> Result<Option<Duration>, Rule> {
+pub fn document_version_interval(text: &str) -> Result<Option<Duration>, Rule> {
     match text.parse() {
         Ok(0) => Ok(None),
         Ok(seconds @ 1..=MAX_VERSION_INTERVAL_S) => Ok(Some(Duration::from_secs(seconds))),
@@ -94,11 +94,11 @@ pub fn version_interval(text: &str) -> Result<Option<Duration>, Rule> {
     }
 }
 
-pub fn compaction_threshold(text: &str) -> Result<u64, Rule> {
+pub fn log_compaction_threshold(text: &str) -> Result<u64, Rule> {
     entries(text, COMPACT_RANGE_ENTRIES)
 }
 
-pub fn kept_entry_count(text: &str) -> Result<u64, Rule> {
+pub fn log_entries_to_keep(text: &str) -> Result<u64, Rule> {
     entries(text, KEEP_RANGE_ENTRIES)
 }
 
@@ -184,18 +184,22 @@ mod tests {
 
     #[test]
     fn version_interval_is_at_most_a_day_and_0_disables_it() {
-        assert_eq!(version_interval("600"), Ok(Some(Duration::from_secs(600))));
-        assert_eq!(version_interval("0"), Ok(None));
+        assert_eq!(document_version_interval("600"), Ok(Some(Duration::from_secs(600))));
+        assert_eq!(document_version_interval("0"), Ok(None));
         for bad in ["86401", "-1", "10m", ""] {
-            assert_eq!(version_interval(bad), Err("seconds from 1 to 86400, or 0 for never".to_owned()), "{bad}");
+            assert_eq!(
+                document_version_interval(bad),
+                Err("seconds from 1 to 86400, or 0 for never".to_owned()),
+                "{bad}"
+            );
         }
     }
 
     #[test]
     fn log_bounds_out_of_range_are_rejected() {
-        assert_eq!((compaction_threshold("100"), kept_entry_count("10")), (Ok(100), Ok(10)));
-        assert_eq!(compaction_threshold("99"), Err("log entries from 100 to 10000000".to_owned()));
-        assert_eq!(kept_entry_count("9"), Err("log entries from 10 to 10000000".to_owned()));
+        assert_eq!((log_compaction_threshold("100"), log_entries_to_keep("10")), (Ok(100), Ok(10)));
+        assert_eq!(log_compaction_threshold("99"), Err("log entries from 100 to 10000000".to_owned()));
+        assert_eq!(log_entries_to_keep("9"), Err("log entries from 10 to 10000000".to_owned()));
     }
 
     #[test]

@@ -21,7 +21,7 @@ fn host(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> Result<Ho
     load_host(&flags, &[variables(&HOST), variables(environment)].concat())
 }
 
-fn host_error(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> String {
+fn host_config_error_message(file: &str, environment: &[(&str, &str)], flags: HostFlags) -> String {
     let text = host(file, environment, flags).unwrap_err().to_string();
     // Remove the temporary folder's path from the error message, because the path differs in each test run.
     let folder = std::env::temp_dir().display().to_string();
@@ -70,15 +70,15 @@ fn flags_win_over_variables_and_variables_over_the_file() {
 #[test]
 fn unknown_toml_key_error_gives_the_line_and_the_most_similar_option() {
     assert_eq!(
-        host_error("[host]\nzone = \"a\"\nlistne = \"127.0.0.1:1\"\n", &[], HostFlags::default()),
+        host_config_error_message("[host]\nzone = \"a\"\nlistne = \"127.0.0.1:1\"\n", &[], HostFlags::default()),
         "there is no option host.listne, set in conclave.toml line 3; the nearest is listen in [host]"
     );
     assert_eq!(
-        host_error("\n[host]\nshards = 4\n", &[], HostFlags::default()),
+        host_config_error_message("\n[host]\nshards = 4\n", &[], HostFlags::default()),
         "there is no option host.shards, set in conclave.toml line 3; the nearest is shards in [cluster]"
     );
     assert_eq!(
-        host_error("[gatway]\n", &[], HostFlags::default()),
+        host_config_error_message("[gatway]\n", &[], HostFlags::default()),
         "there is no option table [gatway], set in conclave.toml line 1; the nearest is [gateway]"
     );
 }
@@ -86,7 +86,7 @@ fn unknown_toml_key_error_gives_the_line_and_the_most_similar_option() {
 #[test]
 fn unknown_environment_variable_error_suggests_the_most_similar_name() {
     assert_eq!(
-        host_error("", &[("CONCLAVE_HOST_ADVERTIZE", "a:1")], HostFlags::default()),
+        host_config_error_message("", &[("CONCLAVE_HOST_ADVERTIZE", "a:1")], HostFlags::default()),
         "there is no option host.advertize, set by the variable CONCLAVE_HOST_ADVERTIZE; the nearest is \
          CONCLAVE_HOST_ADVERTISE"
     );
@@ -111,27 +111,28 @@ fn unrelated_and_kubernetes_service_variables_are_ignored() {
 #[test]
 fn invalid_value_error_names_field_value_source_and_range() {
     assert_eq!(
-        host_error("[cluster]\nshards = 3\n", &[], HostFlags::default()),
+        host_config_error_message("[cluster]\nshards = 3\n", &[], HostFlags::default()),
         "cluster.shards is \"3\", set in conclave.toml line 2, but must be a power of two from 1 to 4096"
     );
     assert_eq!(
-        host_error("[cluster]\nshards = \"4\"\n", &[], HostFlags::default()),
+        host_config_error_message("[cluster]\nshards = \"4\"\n", &[], HostFlags::default()),
         "cluster.shards is \"\\\"4\\\"\", set in conclave.toml line 2, but must be a whole number without quotes"
     );
     assert_eq!(
-        host_error("", &[("CONCLAVE_CLUSTER_HEARTBEAT_MS", "1")], HostFlags::default()),
+        host_config_error_message("", &[("CONCLAVE_CLUSTER_HEARTBEAT_MS", "1")], HostFlags::default()),
         "cluster.heartbeat_ms is \"1\", set by the variable CONCLAVE_CLUSTER_HEARTBEAT_MS, but must be milliseconds \
          from 10 to 60000"
     );
     let flags = HostFlags { project: Some("No".to_owned()), ..HostFlags::default() };
     assert!(
-        host_error("", &[], flags).starts_with("cluster.project is \"No\", set by the flag --project, but must be")
+        host_config_error_message("", &[], flags)
+            .starts_with("cluster.project is \"No\", set by the flag --project, but must be")
     );
 }
 
 #[test]
 fn a_file_that_is_not_toml_is_refused_with_its_line() {
-    let error = host_error("[host]\nzone = \n", &[], HostFlags::default());
+    let error = host_config_error_message("[host]\nzone = \n", &[], HostFlags::default());
     assert!(error.starts_with("conclave.toml line 2 is not TOML: "), "{error}");
     let mut flags = HostFlags::default();
     flags.common.config = Some(PathBuf::from("/nowhere/conclave.toml"));
@@ -161,7 +162,7 @@ fn exactly_one_of_token_and_token_file_is_required() {
 #[test]
 fn non_loopback_listen_address_requires_the_insecure_option() {
     let open = [("CONCLAVE_HOST_LISTEN", "10.0.0.1:7100")];
-    assert!(host_error("", &open, HostFlags::default()).contains("set host.insecure"));
+    assert!(host_config_error_message("", &open, HostFlags::default()).contains("set host.insecure"));
     let meant = [open[0], ("CONCLAVE_HOST_INSECURE", "true")];
     assert!(host("", &meant, HostFlags::default()).is_ok_and(|config| config.insecure));
     let gateway = [variables(&GATEWAY), variables(&[("CONCLAVE_GATEWAY_LISTEN", "0.0.0.0:7080")])].concat();
@@ -172,7 +173,7 @@ fn non_loopback_listen_address_requires_the_insecure_option() {
 #[test]
 fn wildcard_listen_address_requires_an_advertised_address() {
     let everywhere = [("CONCLAVE_HOST_LISTEN", "0.0.0.0:7100"), ("CONCLAVE_HOST_INSECURE", "true")];
-    assert!(host_error("", &everywhere, HostFlags::default()).starts_with("host.advertise is not set"));
+    assert!(host_config_error_message("", &everywhere, HostFlags::default()).starts_with("host.advertise is not set"));
     let told = [everywhere[0], everywhere[1], ("CONCLAVE_HOST_ADVERTISE", "10.0.0.1:7100")];
     assert_eq!(host("", &told, HostFlags::default()).unwrap().advertise, Some(address("10.0.0.1:7100")));
 }
@@ -186,9 +187,11 @@ fn host_that_creates_a_cluster_must_be_listed_in_initial_hosts() {
         Bootstrap::Found { hosts: vec![address("127.0.0.1:7100"), address("127.0.0.1:7101")] }
     );
     let stranger = [("CONCLAVE_HOST_LISTEN", "127.0.0.1:7109")];
-    assert!(host_error(founders, &stranger, HostFlags::default()).contains("not in cluster.initial_hosts"));
+    assert!(
+        host_config_error_message(founders, &stranger, HostFlags::default()).contains("not in cluster.initial_hosts")
+    );
     let both = [("CONCLAVE_HOST_JOIN", "127.0.0.1:7101")];
-    assert!(host_error(founders, &both, HostFlags::default()).contains("both set"));
+    assert!(host_config_error_message(founders, &both, HostFlags::default()).contains("both set"));
     let joined = host("", &both, HostFlags::default()).unwrap();
     assert_eq!(joined.bootstrap, Bootstrap::Join { through: vec![address("127.0.0.1:7101")] });
 }
@@ -196,7 +199,7 @@ fn host_that_creates_a_cluster_must_be_listed_in_initial_hosts() {
 #[test]
 fn inconsistent_raft_timings_are_rejected() {
     for timings in ["heartbeat_ms = 400\n", "election_max_ms = 600\n", "election_min_ms = 1000\n"] {
-        let error = host_error(&format!("[cluster]\n{timings}"), &[], HostFlags::default());
+        let error = host_config_error_message(&format!("[cluster]\n{timings}"), &[], HostFlags::default());
         assert!(error.contains("do not fit together"), "{error}");
     }
 }

@@ -51,7 +51,7 @@ pub fn space(folder: &Path) -> io::Result<u64> {
     Ok(found.f_bavail.saturating_mul(found.f_frsize))
 }
 
-pub fn check_sync(median: &io::Result<Duration>) -> Finding {
+pub fn check_disk_sync_time(median: &io::Result<Duration>) -> Finding {
     let median = match median {
         Ok(median) => *median,
         Err(error) => {
@@ -73,7 +73,7 @@ pub fn check_sync(median: &io::Result<Duration>) -> Finding {
     Finding::ok("disk sync", found)
 }
 
-pub fn check_space(free_bytes: &io::Result<u64>) -> Finding {
+pub fn check_free_disk_space(free_bytes: &io::Result<u64>) -> Finding {
     let free_bytes = match free_bytes {
         Ok(bytes) => *bytes,
         Err(error) => {
@@ -99,17 +99,17 @@ mod tests {
 
     #[test]
     fn slow_or_implausibly_fast_sync_is_reported() {
-        let verdict_for = |micros| check_sync(&Ok(Duration::from_micros(micros))).verdict;
+        let verdict_for = |micros| check_disk_sync_time(&Ok(Duration::from_micros(micros))).verdict;
         let verdicts = [1, 40, 2_000, 50_000, 400_000].map(verdict_for);
         let (ok, warning) = (Verdict::Ok, Verdict::Warning);
         assert_eq!(verdicts, [warning, ok, ok, warning, Verdict::Problem]);
         let denied = io::Error::from(io::ErrorKind::PermissionDenied);
-        assert_eq!(check_sync(&Err(denied)).verdict, Verdict::Problem);
+        assert_eq!(check_disk_sync_time(&Err(denied)).verdict, Verdict::Problem);
     }
 
     #[test]
     fn nearly_full_disk_is_reported() {
-        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| check_space(&Ok(free)).verdict);
+        let verdicts = [GIB / 2, 5 * GIB, 50 * GIB].map(|free| check_free_disk_space(&Ok(free)).verdict);
         assert_eq!(verdicts, [Verdict::Problem, Verdict::Warning, Verdict::Ok]);
     }
 

@@ -50,7 +50,7 @@ fn known(path: &str, condemned: Option<String>) -> Finding {
 /// Opens the data folder; returns `None` if no host has ever started in it.
 fn open(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
     let (path, token) = (config.data.as_path(), &config.cluster.token);
-    let folder = match DataFolder::open_known(path, token) {
+    let folder = match DataFolder::open_existing_node_folder(path, token) {
         Err(FolderError::Unknown { .. }) if config.bootstrap != Bootstrap::Known => {
             return check_folder_is_unused(path).map(|()| None);
         }

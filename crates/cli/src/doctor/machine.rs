@@ -39,10 +39,10 @@ pub fn memory() -> Option<Finding> {
     // Memory limit files of cgroup v2 and v1.
     let paths = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
     let container = paths.iter().find_map(|path| fs::read_to_string(path).ok());
-    Some(check_memory(read_memory(&system, container.as_deref())?))
+    Some(check_memory(parse_memory_sizes(&system, container.as_deref())?))
 }
 
-pub fn open_files() -> Finding {
+pub fn check_own_open_file_limit() -> Finding {
     check_open_files(getrlimit(Resource::Nofile).current)
 }
 
@@ -67,7 +67,7 @@ fn check_processor(missing: &[&str]) -> Finding {
 
 /// Parses the text of `/proc/meminfo` (`system`) and of the cgroup memory limit (`container`). The limit is a number of
 /// bytes, or a word such as `max` for no limit.
-fn read_memory(system: &str, container: Option<&str>) -> Option<Memory> {
+fn parse_memory_sizes(system: &str, container: Option<&str>) -> Option<Memory> {
     let bytes = |key: &str| {
         let line = system.lines().find_map(|line| line.strip_prefix(key))?;
         line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kib| kib << 10)
@@ -120,11 +120,11 @@ mod tests {
     fn container_limit_caps_the_reported_memory() {
         let system = "MemTotal:        8123456 kB\nMemFree:          123456 kB\nMemAvailable:    4000000 kB\n";
         let whole = Memory { total_bytes: 8_123_456 << 10, available_bytes: 4_000_000 << 10 };
-        assert_eq!(read_memory(system, None), Some(whole));
-        assert_eq!(read_memory(system, Some("max\n")), Some(whole));
+        assert_eq!(parse_memory_sizes(system, None), Some(whole));
+        assert_eq!(parse_memory_sizes(system, Some("max\n")), Some(whole));
         let small = Memory { total_bytes: 256 * MIB, available_bytes: 256 * MIB };
-        assert_eq!(read_memory(system, Some("268435456\n")), Some(small));
-        assert_eq!(read_memory("MemTotal: a lot", None), None);
+        assert_eq!(parse_memory_sizes(system, Some("268435456\n")), Some(small));
+        assert_eq!(parse_memory_sizes("MemTotal: a lot", None), None);
         assert_eq!(check_memory(small).verdict, Verdict::Problem);
         assert_eq!(check_memory(whole).verdict, Verdict::Ok);
     }

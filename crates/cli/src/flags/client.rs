@@ -110,10 +110,10 @@ pub struct Retention {
 #[derive(Debug, Clone, Args)]
 pub struct Labels {
     /// Key-value pair for the room's metadata; may be repeated
-    #[arg(long, value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long, value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub metadata: Vec<(String, String)>,
     /// Key-value pair for the room's annotations; may be repeated
-    #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub annotations: Vec<(String, String)>,
 }
 
@@ -163,7 +163,7 @@ pub struct Payload {
     pub file: Vec<PathBuf>,
 }
 
-pub(super) fn key_value(text: &str) -> Result<(String, String), String> {
+pub(super) fn parse_key_value_pair(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("must be key=value")?;
     if key.is_empty() {
         return Err("must have a key before the equals sign".to_owned());

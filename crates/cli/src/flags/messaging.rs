@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use conclave_types::RoomName;
 
-use super::client::{Payload, key_value};
+use super::client::{Payload, parse_key_value_pair};
 use super::events::FollowArgs;
 
 #[derive(Debug, Clone, Subcommand)]
@@ -58,6 +58,6 @@ pub struct MessageArgs {
     #[arg(long = "type", value_name = "TYPE", default_value = "message")]
     pub kind: String,
     /// Header to set on every message; may be repeated
-    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub headers: Vec<(String, String)>,
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use conclave_types::RoomName;
 
-use super::client::key_value;
+use super::client::parse_key_value_pair;
 use super::duration;
 use super::events::StopConditionArgs;
 
@@ -33,7 +33,7 @@ pub struct AttachArgs {
     #[arg(long)]
     pub role: Option<String>,
     /// Attribute of the participant; may be repeated
-    #[arg(long = "attribute", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "attribute", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub attributes: Vec<(String, String)>,
     /// Time for which the room keeps listing the participant if this command crashes, 5s to 5m
     #[arg(long, default_value = "30s", value_parser = duration::parse)]

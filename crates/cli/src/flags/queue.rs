@@ -12,7 +12,7 @@ use conclave_types::limits::{
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomName};
 use prost_types::Timestamp;
 
-use super::client::{Payload, key_value};
+use super::client::{Payload, parse_key_value_pair};
 use super::duration;
 use super::moment::moment;
 pub use settings::{Overflow, QueueState, Settings, SettingsArgs};
@@ -128,7 +128,7 @@ pub struct SendArgs {
     #[command(flatten)]
     pub payload: Payload,
     /// Header to set on every item; may be repeated
-    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub headers: Vec<(String, String)>,
     /// Media type of the items, at most 128 bytes [default: depends on whether an item is given as text, JSON or file]
     #[arg(long, value_name = "TYPE", value_parser = text_parser_with_max_bytes(MAX_CONTENT_TYPE_BYTES))]

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand, ValueEnum, value_parser};
 use conclave_types::limits::{ENTRY_TTL_RANGE_MS, MAX_CHANGES_RANGE, MAX_ENTRIES_RANGE, STATE_BYTES_RANGE};
 use conclave_types::{EntryKey, KeyPrefix, RoomName};
 
-use super::client::{json, key_value};
+use super::client::{json, parse_key_value_pair};
 use super::duration;
 use super::events::FollowArgs;
 
@@ -78,11 +78,11 @@ pub struct GetEntryArgs {
     pub for_update: bool,
     /// Print only this field, instead of a table or JSON
     #[arg(long, value_enum)]
-    pub field: Option<EntryField>,
+    pub field: Option<EntryOutputField>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum EntryField {
+pub enum EntryOutputField {
     /// The exact bytes of the value, without a trailing newline; if the output is a terminal, a printable form of the
     /// value
     Value,
@@ -99,7 +99,7 @@ pub struct PutEntryArgs {
     #[command(flatten)]
     pub source: ValueSourceArgs,
     /// A header of the entry; may be repeated
-    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = key_value)]
+    #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub headers: Vec<(String, String)>,
     /// Time after which the entry expires, 1ms to 8784h (366 days) [default: the entry does not expire]
     #[arg(long, value_parser = duration::within(ENTRY_TTL_RANGE_MS))]
@@ -108,7 +108,7 @@ pub struct PutEntryArgs {
     pub write: EntryWriteArgs,
     /// Print only this field, instead of a table or JSON
     #[arg(long, value_enum, conflicts_with = "previous")]
-    pub field: Option<WriteField>,
+    pub field: Option<WriteOutputField>,
 }
 
 /// The source of an entry's value. Exactly one must be given.
@@ -130,7 +130,7 @@ pub struct ValueSourceArgs {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum WriteField {
+pub enum WriteOutputField {
     /// The revision of this write
     Revision,
 }
@@ -149,11 +149,11 @@ pub struct AddToEntryArgs {
     pub write: EntryWriteArgs,
     /// Print only this field, instead of a table or JSON
     #[arg(long, value_enum, conflicts_with = "previous")]
-    pub field: Option<AdditionField>,
+    pub field: Option<AddOutputField>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum AdditionField {
+pub enum AddOutputField {
     /// The entry's new value
     Sum,
     /// The revision of this write
@@ -168,7 +168,7 @@ pub struct DeleteEntryArgs {
     pub write: EntryWriteArgs,
     /// Print only this field, instead of a table or JSON
     #[arg(long, value_enum, conflicts_with = "previous")]
-    pub field: Option<WriteField>,
+    pub field: Option<WriteOutputField>,
 }
 
 /// Flags shared by `put`, `add` and `delete`. At most one condition may be given.

@@ -85,7 +85,7 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let export = move |figures| exporting.export(gateway_named, figures);
     let serving = tokio::spawn(gateway::serve(plan.hosts.clone(), token, options, edges, export, stop.clone()));
 
-    let participant_token = participant_token(&hosts[0].host, &config).await?;
+    let participant_token = create_dev_admin_token(&hosts[0].host, &config).await?;
     let greeting = greeting(&folder, &plan, &format!("http://{address}"), &config, &participant_token);
     if let Err(error) = print::text(&greeting) {
         // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
@@ -173,7 +173,7 @@ async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
     Ok((plan, listeners))
 }
 
-async fn participant_token(host: &Host, config: &DevConfig) -> Result<String> {
+async fn create_dev_admin_token(host: &Host, config: &DevConfig) -> Result<String> {
     let mut table = host.table();
     let born = tokio::time::timeout(BOOTSTRAP_TIMEOUT, table.wait_for(Option::is_some)).await;
     let table = born.context("the cluster was not born in time: look at the log with --log info")??.clone();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_cluster::{ClusterOptions, ClusterToken, DataFolder, FoundingOptions, Origin};
-use conclave_host::{Blocking, Host, HostOptions, HostParts};
+use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::Network;
 use conclave_raft::RaftOptions;
 use conclave_telemetry::instruments::HostInstruments;
@@ -33,7 +33,7 @@ pub async fn run(config: HostConfig) -> Result<()> {
         Some(advertise) => advertise.to_string(),
         None => listener.local_addr()?.to_string(),
     };
-    let folder = open_folder(&config.data, &config.cluster.token, &config.bootstrap, &advertise)?;
+    let folder = open_data_folder(&config.data, &config.cluster.token, &config.bootstrap, &advertise)?;
     let join = match &config.bootstrap {
         Bootstrap::Join { through } => through.iter().map(Address::to_string).collect(),
         Bootstrap::Found { .. } | Bootstrap::Known => Vec::new(),
@@ -60,14 +60,14 @@ pub async fn run(config: HostConfig) -> Result<()> {
     running.stop().await
 }
 
-fn open_folder(path: &Path, token: &ClusterToken, bootstrap: &Bootstrap, advertise: &str) -> Result<DataFolder> {
+fn open_data_folder(path: &Path, token: &ClusterToken, bootstrap: &Bootstrap, advertise: &str) -> Result<DataFolder> {
     Ok(match bootstrap {
         Bootstrap::Found { hosts } => {
             let hosts = hosts.iter().map(Address::to_string).collect();
             DataFolder::open(path, token, Origin::founder(hosts, advertise)?)?
         }
         Bootstrap::Join { .. } => DataFolder::open(path, token, Origin::Joined)?,
-        Bootstrap::Known => DataFolder::open_known(path, token)?,
+        Bootstrap::Known => DataFolder::open_existing_node_folder(path, token)?,
     })
 }
 
@@ -128,7 +128,7 @@ pub(super) async fn start(
         version_interval: cluster.version_interval,
         instruments: instruments.clone(),
     };
-    let parts = HostParts {
+    let parts = HostResources {
         folder,
         engine: Arc::new(engine),
         clock: Arc::new(SystemClock::new()),

@@ -84,7 +84,7 @@ pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
             }
         }
     }
-    let successor = folder.succeed(seconds_now())?.context("the store is condemned")?;
+    let successor = folder.succeed(unix_time_in_seconds())?.context("the store is condemned")?;
     error!(
         reason = successor.reason,
         condemned = %successor.condemned.display(),
@@ -98,7 +98,7 @@ pub fn open(folder: &DataFolder) -> Result<RocksEngine> {
     }
 }
 
-fn seconds_now() -> u32 {
+fn unix_time_in_seconds() -> u32 {
     u32::try_from(SystemClock::new().wall().0 / 1_000).unwrap_or(u32::MAX)
 }
 

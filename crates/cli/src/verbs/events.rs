@@ -103,7 +103,7 @@ impl Row {
         Row {
             time: entry.update_time.map(|time| time.to_string()),
             participant: entry.writer.clone(),
-            ..Row::about("entry", entry.revision, state::entry_summary(entry), json!({}))
+            ..Row::about("entry", entry.revision, state::format_entry_summary(entry), json!({}))
         }
     }
 
@@ -184,10 +184,10 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
         }
         Kind::Delivery(delivery) => {
             let summary = format!("{}  {}", queue::delivery_id(&delivery), body::excerpt(&delivery.body));
-            ("delivery", summary, queue::delivery_fields(&delivery))
+            ("delivery", summary, queue::delivery_to_json(&delivery))
         }
         Kind::ParticipantSnapshot(v1::ParticipantSnapshot { participants }) => {
-            let names: Vec<&str> = participants.iter().map(short_name).collect();
+            let names: Vec<&str> = participants.iter().map(participant_name_without_room).collect();
             let summary = if names.is_empty() { "nobody".to_owned() } else { names.join(", ") };
             let fields = json!({"participants": participants.iter().map(participant).collect::<Vec<_>>()});
             ("participant_snapshot", summary, fields)
@@ -195,16 +195,18 @@ fn contents(kind: Kind) -> (&'static str, String, Value) {
         Kind::ParticipantChange(change) => {
             let word = participant_change_label(change.kind());
             let who = change.participant.unwrap_or_default();
-            let summary = format!("{}  {word}", short_name(&who));
+            let summary = format!("{}  {word}", participant_name_without_room(&who));
             ("participant_change", summary, json!({"change": word, "participant": participant(&who)}))
         }
-        Kind::EntryChange(change) => ("entry_change", state::change_summary(&change), state::change_fields(&change)),
-        Kind::EntrySnapshot(snapshot) => entry_snapshot_contents(&snapshot),
+        Kind::EntryChange(change) => {
+            ("entry_change", state::format_entry_change_summary(&change), state::entry_change_to_json(&change))
+        }
+        Kind::EntrySnapshot(snapshot) => describe_state_snapshot_event(&snapshot),
         Kind::Progress(_) => ("progress", "all changes up to this revision were sent".to_owned(), json!({})),
     }
 }
 
-fn entry_snapshot_contents(snapshot: &v1::EntrySnapshot) -> (&'static str, String, Value) {
+fn describe_state_snapshot_event(snapshot: &v1::EntrySnapshot) -> (&'static str, String, Value) {
     let v1::EntrySnapshot { entries, part, more } = snapshot;
     let count = if entries.len() == 1 { "1 entry".to_owned() } else { format!("{} entries", entries.len()) };
     let summary = match (part, more) {
@@ -212,7 +214,7 @@ fn entry_snapshot_contents(snapshot: &v1::EntrySnapshot) -> (&'static str, Strin
         (_, false) => format!("{count} in part {part}, the last"),
         (_, true) => format!("{count} in part {part}"),
     };
-    let entries: Vec<Value> = entries.iter().map(state::entry_fields).collect();
+    let entries: Vec<Value> = entries.iter().map(state::state_entry_to_json).collect();
     ("entry_snapshot", summary, json!({"entries": entries, "part": part, "more": more}))
 }
 
@@ -247,13 +249,13 @@ pub fn lane(lane: v1::Lane) -> &'static str {
 
 pub fn participant(participant: &v1::Participant) -> Value {
     json!({
-        "name": short_name(participant), "uid": participant.uid, "identity": participant.identity,
+        "name": participant_name_without_room(participant), "uid": participant.uid, "identity": participant.identity,
         "role": participant.role, "attributes": participant.attributes,
     })
 }
 
 /// Returns the participant's name without the room prefix.
-pub fn short_name(participant: &v1::Participant) -> &str {
+pub fn participant_name_without_room(participant: &v1::Participant) -> &str {
     participant.name.rsplit('/').next().unwrap_or_default()
 }
 

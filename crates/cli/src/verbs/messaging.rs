@@ -32,7 +32,7 @@ async fn post(client: &Client, output: Output, room: &RoomName, message: Message
     for message in messages(message)? {
         let request =
             v1::PostMessageRequest { parent: rooms::name(room), message: Some(message), ..Default::default() };
-        let response = client.post_message(request).await.with_context(|| describe_failed_message(posted.len()))?;
+        let response = client.post_message(request).await.with_context(|| label_for_failed_message(posted.len()))?;
         posted.push(vec![json!(response.revision), json!(events::lane(response.lane()))]);
     }
     print::records(output, &["revision", "lane"], &posted)
@@ -49,7 +49,7 @@ async fn send(client: &Client, output: Output, room: &RoomName, to: Vec<String>,
     let mut sent = Vec::new();
     for message in messages(message)? {
         let request = v1::SendEphemeralRequest { parent: rooms::name(room), message: Some(message), to: to.clone() };
-        let response = client.send_ephemeral(request).await.with_context(|| describe_failed_message(sent.len()))?;
+        let response = client.send_ephemeral(request).await.with_context(|| label_for_failed_message(sent.len()))?;
         let lane = events::lane(response.lane());
         sent.push(vec![json!(lane), json!(response.receiver_count), json!(response.missing)]);
     }
@@ -94,6 +94,6 @@ fn messages(message: MessageArgs) -> Result<Vec<v1::NewMessage>> {
     Ok(payload::read(message.payload)?.into_iter().map(new).collect())
 }
 
-fn describe_failed_message(taken: usize) -> String {
+fn label_for_failed_message(taken: usize) -> String {
     format!("message {} of those given", taken + 1)
 }

@@ -64,7 +64,7 @@ fn print_participants(output: Output, participants: &[v1::Participant]) -> Resul
     let record = |participant: &v1::Participant| {
         let since = participant.create_time.map(|time| time.to_string());
         vec![
-            json!(events::short_name(participant)),
+            json!(events::participant_name_without_room(participant)),
             json!(participant.identity),
             json!(participant.role),
             json!(participant.attributes),

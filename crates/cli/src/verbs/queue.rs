@@ -18,7 +18,7 @@ use conclave_proto::v1::queue_settings::State;
 use conclave_types::{QueueName, RoomName};
 
 use crate::flags::{Output, QueueArgs, QueueCommand};
-pub use items::{delivery_fields, delivery_id};
+pub use items::{delivery_id, delivery_to_json};
 
 pub async fn run(client: &Client, output: Output, command: QueueCommand) -> Result<()> {
     match command {

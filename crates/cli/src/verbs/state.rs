@@ -10,7 +10,7 @@ use conclave_client::Client;
 use conclave_proto::resource::EntryPath;
 
 use crate::flags::{EntryArgs, Output, StateCommand};
-pub use format::{change_fields, change_summary, entry_fields, entry_summary};
+pub use format::{entry_change_to_json, format_entry_change_summary, format_entry_summary, state_entry_to_json};
 
 pub async fn run(client: &Client, output: Output, command: StateCommand) -> Result<()> {
     match command {
@@ -27,6 +27,6 @@ pub async fn run(client: &Client, output: Output, command: StateCommand) -> Resu
     }
 }
 
-fn entry_name(target: &EntryArgs) -> String {
+fn entry_resource_name(target: &EntryArgs) -> String {
     EntryPath { room: target.room.clone(), key: target.key.clone() }.to_string()
 }

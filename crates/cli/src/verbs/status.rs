@@ -66,14 +66,14 @@ fn host(asked: &HostReport) -> Vec<Value> {
         json!(status.store),
         json!(status.shards.len()),
         json!(leading),
-        json!(metadata_role(status.metadata.as_ref())),
+        json!(role_in_metadata_group(status.metadata.as_ref())),
         json!(stopped.len()),
         json!(state),
     ]
 }
 
 /// Returns a host's role in the metadata group.
-fn metadata_role(replica: Option<&ShardStatus>) -> Option<&'static str> {
+fn role_in_metadata_group(replica: Option<&ShardStatus>) -> Option<&'static str> {
     let replica = replica?;
     Some(match (replica.stopped_reason.is_some(), replica.leading) {
         (true, _) => "stopped",

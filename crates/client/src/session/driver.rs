@@ -142,7 +142,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
                 Handled::Event => {}
                 Handled::Answer => pulse.set(shared.pulse()),
                 Handled::Farewell(pause) => announced = Some(pause),
-                Handled::Overflow(overflow) => wait_for_reader(shared, overflow, &mut pulse).await,
+                Handled::Overflow(overflow) => wait_for_subscription_buffer_space(shared, overflow, &mut pulse).await,
             },
             Ok(None) => return announced.map_or(Ended::Closed, Ended::Announced),
             Err(status) => {
@@ -159,7 +159,7 @@ async fn read(shared: &Shared, stream: &mut Streaming<ServerFrame>) -> Ended {
 /// Pauses reading the gRPC stream because a subscription's buffer is full. Returns when the buffer has room, the
 /// application drops the subscription, or the session starts closing. Keeps sending pings during the pause, so that the
 /// server does not consider the client dead.
-async fn wait_for_reader(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
+async fn wait_for_subscription_buffer_space(shared: &Shared, overflow: Overflow, pulse: &mut Keepalive) {
     let taken = overflow.reader.send(overflow.told);
     let closing = shared.until_closing();
     tokio::pin!(taken, closing);

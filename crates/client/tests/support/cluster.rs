@@ -93,7 +93,7 @@ impl Cluster {
         self.seen.send_modify(|seen| seen.hung = Some(host));
     }
 
-    pub fn mute_after(&self, items: usize) {
+    pub fn withhold_replies_after_items(&self, items: usize) {
         self.state.lock().mute_after = Some(items);
     }
 

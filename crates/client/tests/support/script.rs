@@ -14,7 +14,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::in_time;
+use crate::await_with_timeout;
 
 /// Number of frames or elements that the test can send before the client reads them.
 const SEND_BUFFER: usize = 16;
@@ -57,7 +57,7 @@ impl Gateway {
 
     /// Accepts the next session stream that a client opens, and answers the client's Hello frame with a Welcome frame.
     pub async fn welcome(&mut self) -> Attachment {
-        let mut attachment = in_time(self.sessions.recv()).await.expect("a stream");
+        let mut attachment = await_with_timeout(self.sessions.recv()).await.expect("a stream");
         let hello = attachment.next().await;
         assert!(matches!(hello.body, Some(Asked::Hello(_))), "{hello:?}");
         attachment.say(0, 0, Body::Welcome(v1::Welcome::default())).await;
@@ -65,7 +65,7 @@ impl Gateway {
     }
 
     pub async fn follow(&mut self) -> Follow {
-        in_time(self.follows.recv()).await.expect("a stream")
+        await_with_timeout(self.follows.recv()).await.expect("a stream")
     }
 }
 
@@ -79,7 +79,7 @@ impl Attachment {
     /// Returns the next frame that is not a ping, answering any pings.
     pub async fn next(&mut self) -> ClientFrame {
         loop {
-            let frame = in_time(self.frames.message()).await.expect("a living stream").expect("a frame");
+            let frame = await_with_timeout(self.frames.message()).await.expect("a living stream").expect("a frame");
             if !matches!(frame.body, Some(Asked::Ping(_))) {
                 return frame;
             }
@@ -89,7 +89,7 @@ impl Attachment {
 
     /// Reads the next frame and asserts that it is a ping.
     pub async fn ping(&mut self) {
-        let frame = in_time(self.frames.message()).await.expect("a living stream").expect("a frame");
+        let frame = await_with_timeout(self.frames.message()).await.expect("a living stream").expect("a frame");
         assert!(matches!(frame.body, Some(Asked::Ping(_))), "{frame:?}");
     }
 
@@ -104,7 +104,7 @@ impl Attachment {
 
     async fn send_frame_with_revision(&self, reply_to: u64, subscription: u64, revision: u64, body: Body) {
         let frame = ServerFrame { reply_to, revision, subscription, body: Some(body) };
-        in_time(self.replies.send(Ok(frame))).await.expect("a living stream");
+        await_with_timeout(self.replies.send(Ok(frame))).await.expect("a living stream");
     }
 
     /// Ends the stream with UNAVAILABLE, like a gateway that shuts down.
@@ -114,14 +114,16 @@ impl Attachment {
 
     /// Ends the gateway's half of the stream and leaves the client's half open.
     pub async fn close(&mut self) {
-        in_time(self.replies.send(Err(Status::unavailable("the gateway goes away")))).await.expect("a living stream");
+        await_with_timeout(self.replies.send(Err(Status::unavailable("the gateway goes away"))))
+            .await
+            .expect("a living stream");
     }
 
     /// Reads and discards the client's frames until the client's half of the stream ends. Returns true if the client
     /// ended the stream cleanly, and false if the client reset it.
     pub async fn ended(&mut self) -> bool {
         loop {
-            match in_time(self.frames.message()).await {
+            match await_with_timeout(self.frames.message()).await {
                 Ok(Some(_)) => {}
                 Ok(None) => return true,
                 Err(_) => return false,
@@ -130,7 +132,7 @@ impl Attachment {
     }
 
     pub async fn end_with(self, status: Status) {
-        in_time(self.replies.send(Err(status))).await.expect("a living stream");
+        await_with_timeout(self.replies.send(Err(status))).await.expect("a living stream");
     }
 }
 

@@ -13,7 +13,7 @@ use crate::token::{from_hex, hex};
 const HEAD: &str = "conclave data folder";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct FolderRecord {
+pub(super) struct IdentityFileRecord {
     pub node: NodeUuid,
     pub cluster: Option<ClusterUuid>,
     pub token_proof: [u8; 32],
@@ -26,7 +26,7 @@ pub(super) struct FolderRecord {
     pub condemned: Option<String>,
 }
 
-impl FolderRecord {
+impl IdentityFileRecord {
     pub fn encode(&self) -> String {
         let mut text = format!("{HEAD}\nformat = {DATA_FORMAT}\nnode = {}\n", self.node);
         if let Some(cluster) = self.cluster {
@@ -63,7 +63,8 @@ impl FolderRecord {
         if facts.get("checksum") != Some(&checksum(&text[..body]).as_str()) {
             return Err(damaged("its checksum is wrong"));
         }
-        FolderRecord::from_identity_fields(&facts).map_err(|field| damaged(&format!("{field} is missing or malformed")))
+        IdentityFileRecord::from_identity_fields(&facts)
+            .map_err(|field| damaged(&format!("{field} is missing or malformed")))
     }
 
     fn from_identity_fields(facts: &BTreeMap<&str, &str>) -> Result<Self, &'static str> {
@@ -85,7 +86,7 @@ impl FolderRecord {
         // Identity files written by older versions have no `store_begun` line. For those files, a recorded cluster id
         // shows that the first store was already created.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
-        Ok(FolderRecord {
+        Ok(IdentityFileRecord {
             node: fact(facts, "node").ok_or("node")?,
             cluster,
             store,

@@ -37,7 +37,7 @@ impl StoreInvalidator {
     /// Durably records that the store must not be used again. Only the first reason is kept.
     pub fn condemn(&self, reason: &str) -> Result<(), FolderError> {
         self.0.change(|record| {
-            record.condemned.get_or_insert_with(|| one_line(reason));
+            record.condemned.get_or_insert_with(|| shorten_to_one_line(reason));
             Ok(())
         })?;
         conclave_faults::reached(Point::StoreCondemned);
@@ -154,7 +154,7 @@ fn remove(store: &Path) -> Result<(), FolderError> {
 }
 
 /// Shortens `reason` to a single line, since each field is one line of the identity file.
-fn one_line(reason: &str) -> String {
+fn shorten_to_one_line(reason: &str) -> String {
     let mut line: String = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     let end = (0..=MAX_REASON_BYTES.min(line.len())).rev().find(|end| line.is_char_boundary(*end));
     line.truncate(end.unwrap_or_default());
@@ -249,7 +249,7 @@ mod tests {
         folder.verdict().condemn("later").expect("condemned");
         let reason = open(root.path()).condemned().expect("a reason");
         assert!(reason.starts_with("é é") && reason.len() <= MAX_REASON_BYTES, "{reason}");
-        assert_eq!(one_line(" \n"), "no reason was given");
+        assert_eq!(shorten_to_one_line(" \n"), "no reason was given");
     }
 
     #[test]

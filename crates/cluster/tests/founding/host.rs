@@ -27,9 +27,9 @@ pub fn token() -> ClusterToken {
     "the token of the tests".parse().unwrap()
 }
 
-struct NoClock;
+struct ClockStoppedAtZero;
 
-impl Clock for NoClock {
+impl Clock for ClockStoppedAtZero {
     fn wall(&self) -> Timestamp {
         Timestamp(0)
     }
@@ -107,7 +107,7 @@ impl TestHostSetup {
     pub async fn start(&self) -> Host {
         let folder = DataFolder::open(self.folder.path(), &self.token, self.origin.clone()).unwrap();
         let identity = LocalIdentity::new(folder.node(), self.token.peer_proof(), folder.cluster());
-        let transport = GrpcTransport::new(PeerTransportOptions::default(), identity, Arc::new(NoClock));
+        let transport = GrpcTransport::new(PeerTransportOptions::default(), identity, Arc::new(ClockStoppedAtZero));
         let engine: Arc<dyn Engine> = self.engine.clone();
         let (raft, mut writer, mut syncer) = RaftNode::new(RaftOptions::for_tests(), engine.clone(), transport.clone());
         let steps = vec![

@@ -16,7 +16,7 @@ use conclave_types::{AddedClocks, Clocks, RequiredClock, YjsClient};
 
 use crate::admission::UpdateError;
 use crate::deletions::write_deletions;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use crate::structure::cut::{LeftOut, Rest};
 use crate::structure::{Block, Bounds, Id, Visitor, walk};
 
@@ -47,16 +47,16 @@ pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Appli
     let mut reach = Reach::new(runs, known)?;
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
-    // `accepts_every_block` detects only gaps between two blocks of a client. A Skip block may also come before the
+    // `can_apply_every_block` detects only gaps between two blocks of a client. A Skip block may also come before the
     // client's first block or after its last block. `has_holes` detects those Skip blocks.
-    if !is_flawed && !has_holes && deletes_all && reach.accepts_every_block() {
+    if !is_flawed && !has_holes && deletes_all && reach.can_apply_every_block() {
         return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
     let mut copying = Copying::new(update, &reach);
     walk(update, Bounds::MESSAGE, &mut copying)?;
     let Copying { sections, count, flawed, .. } = copying;
     let mut bytes = Vec::with_capacity(update.len());
-    write_number(&mut bytes, count);
+    write_varint(&mut bytes, count);
     bytes.extend(sections);
     let known_deletions = deleted.iter().filter_map(|range| {
         let to = range.to.min(reach.end(range.client));
@@ -200,7 +200,7 @@ impl<'a> Reach<'a> {
         }
     }
 
-    fn accepts_every_block(&self) -> bool {
+    fn can_apply_every_block(&self) -> bool {
         self.clients.iter().all(|(client, reached)| {
             let is_whole = |run: &AddedClocks| (run.from, run.to) == (reached.from, reached.to);
             matches!(&reached.runs[..], [only] if is_whole(only) && only.from >= self.known(*client))
@@ -311,7 +311,7 @@ impl Visitor for Copying<'_, '_> {
         if count > 0 {
             self.count += 1;
             for number in [count, client.0, from] {
-                write_number(&mut self.sections, number);
+                write_varint(&mut self.sections, number);
             }
             self.sections.extend(blocks);
         }

@@ -7,7 +7,7 @@ use conclave_types::{AddedClocks, YjsClient};
 use super::dependencies::Unstorable;
 use crate::admission::UpdateError;
 use crate::places::MAX_NESTED_TYPES;
-use crate::split::part::TooLarge;
+use crate::split::part::OversizedElements;
 use crate::structure::{Block, Bounds, Id, Place, Visitor, walk};
 
 /// Elements of one Yjs client that the server refuses to store. `Display` prints, for example, "a picture of 9.1 MB in
@@ -73,7 +73,7 @@ fn shortened(name: &str) -> String {
 }
 
 /// Finds the root type that contains an element of an update.
-pub struct RootFinder<'a> {
+pub struct RootTypeNameFinder<'a> {
     update: &'a [u8],
     /// The update's blocks, sorted by client and clock. Built on first use.
     places: Option<Vec<Known>>,
@@ -86,29 +86,29 @@ struct Known {
     place: Place,
 }
 
-/// Maximum number of elements that `RootFinder` visits per update. Once the limit is reached, reports omit the root
+/// Maximum number of elements that `RootTypeNameFinder` visits per update. Once the limit is reached, reports omit the root
 /// type's name, which is only informative.
 const MAX_STEPS: usize = 1 << 20;
 
-impl<'a> RootFinder<'a> {
+impl<'a> RootTypeNameFinder<'a> {
     pub fn new(update: &'a [u8]) -> Self {
         Self { update, places: None, steps: 0 }
     }
 
     pub fn flawed(&mut self, Unstorable { clocks, content, reason }: Unstorable<'_>) -> LeftOut {
-        self.left_out(clocks, content, reason)
+        self.describe_omitted_elements(clocks, content, reason)
     }
 
-    pub fn too_large(&mut self, part: TooLarge<'_>, limit: usize) -> LeftOut {
-        let TooLarge { clocks, content, bytes } = part;
-        self.left_out(clocks, content, UpdateError::TooLarge { bytes, limit })
+    pub fn too_large(&mut self, part: OversizedElements<'_>, limit: usize) -> LeftOut {
+        let OversizedElements { clocks, content, bytes } = part;
+        self.describe_omitted_elements(clocks, content, UpdateError::TooLarge { bytes, limit })
     }
 
-    pub fn too_deep(&mut self, clocks: AddedClocks) -> LeftOut {
-        self.left_out(clocks, &[], UpdateError::TypeNesting { limit: MAX_NESTED_TYPES })
+    pub fn describe_too_deeply_nested_elements(&mut self, clocks: AddedClocks) -> LeftOut {
+        self.describe_omitted_elements(clocks, &[], UpdateError::TypeNesting { limit: MAX_NESTED_TYPES })
     }
 
-    fn left_out(&mut self, clocks: AddedClocks, content: &[u8], reason: UpdateError) -> LeftOut {
+    fn describe_omitted_elements(&mut self, clocks: AddedClocks, content: &[u8], reason: UpdateError) -> LeftOut {
         let root = self.root(Id { client: clocks.client, clock: clocks.from });
         LeftOut { clocks, what: what(content), root, reason }
     }

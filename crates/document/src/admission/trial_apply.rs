@@ -21,7 +21,7 @@ use crate::structure::Bounds;
 /// limit. Larger updates are whole documents or pasted text, and applying them as a test would be too slow.
 const MAX_TRIAL_BYTES: usize = 4 << 10;
 
-pub fn apply_to_stub(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
+pub fn test_update_on_stub_document(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
     if update.len() > MAX_TRIAL_BYTES {
         return Ok(());
     }
@@ -142,5 +142,5 @@ fn section(
 }
 
 fn number(bytes: &mut Vec<u8>, number: u64) {
-    crate::state_vector::write_number(bytes, number);
+    crate::state_vector::write_varint(bytes, number);
 }

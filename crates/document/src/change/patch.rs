@@ -20,7 +20,7 @@ use super::text::rewrite;
 use crate::places::MAX_NESTED_TYPES;
 use crate::view;
 use budget::Budget;
-use exact::{Inexact, find_inexact};
+use exact::{Inexact, find_number_that_f64_cannot_store};
 use place::{Place, emptied};
 
 /// Maximum number of operations in one patch.
@@ -53,7 +53,7 @@ impl Patch {
         if json.len() > MAX_UPDATE_BYTES {
             return Err(ChangeError::TooLarge { bytes: json.len() });
         }
-        if let Some(Inexact { operation, number }) = find_inexact(json) {
+        if let Some(Inexact { operation, number }) = find_number_that_f64_cannot_store(json) {
             let rule =
                 format!("has the number {number:.40}, which a document does not hold exactly: send it as a text");
             return Err(ChangeError::invalid(format!("operations[{operation}].value"), rule));
@@ -127,7 +127,7 @@ impl Patcher<'_, '_> {
             }
             Step::Test { path, value } => {
                 let place = self.place("path", path)?;
-                self.expect_kind(&place, value);
+                self.assume_kind_of_empty_root_type(&place, value);
                 let passed = same(&self.value("path", &place)?, value);
                 if passed { Ok(()) } else { Err(ChangeError::TestFailed(self.number)) }
             }
@@ -201,7 +201,7 @@ impl Patcher<'_, '_> {
             Place::Root(_) => None,
             _ => {
                 let found = self.find("from", &place)?;
-                self.budget.spend_formats_and_embeds(&found, self.txn).ok_or(OVER_BUDGET)?;
+                self.budget.deduct_size_of_formats_and_embeds(&found, self.txn).ok_or(OVER_BUDGET)?;
                 Some(copied(&found, self.txn))
             }
         };
@@ -215,7 +215,7 @@ impl Patcher<'_, '_> {
         if depth > MAX_UPDATE_NESTING.min(MAX_NESTED_TYPES) {
             return Err(self.invalid("value", "is nested too deep"));
         }
-        let longest = longest_array(value);
+        let longest = longest_array_length(value);
         if longest > MAX_ARRAY_ELEMENTS {
             let rule = format!("has an array of {longest} elements, at most {MAX_ARRAY_ELEMENTS} are taken at once");
             return Err(self.invalid("value", &rule));
@@ -344,10 +344,10 @@ fn elements(value: &Value) -> usize {
     }
 }
 
-fn longest_array(value: &Value) -> usize {
+fn longest_array_length(value: &Value) -> usize {
     match value {
-        Value::Object(entries) => entries.values().map(longest_array).max().unwrap_or_default(),
-        Value::Array(inner) => inner.iter().map(longest_array).max().unwrap_or_default().max(inner.len()),
+        Value::Object(entries) => entries.values().map(longest_array_length).max().unwrap_or_default(),
+        Value::Array(inner) => inner.iter().map(longest_array_length).max().unwrap_or_default().max(inner.len()),
         _ => 0,
     }
 }

@@ -75,7 +75,7 @@ pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
     match out {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
         // Only arrays without text can be iterated. The last match arm copies an array that contains text as a string.
-        Out::YArray(array) if view::is_list(array, txn) => {
+        Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }
         Out::Any(_) | Out::YText(_) | Out::YXmlElement(_) | Out::YXmlFragment(_) | Out::YXmlText(_) => {

@@ -6,7 +6,7 @@ use conclave_types::AddedClocks;
 
 use crate::admission::{Survey, UpdateError};
 use crate::deletions::write_deletions;
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 use crate::structure::{Block, Id, moved};
 
 /// The correction to apply to a block.
@@ -39,7 +39,7 @@ impl Amended {
             Correction::Stays => return Ok(()),
             Correction::Collected => {
                 let mut bytes = vec![0];
-                write_number(&mut bytes, block.len);
+                write_varint(&mut bytes, block.len);
                 bytes
             }
             Correction::Beside { left, right } => moved(update, block, left, right)?,

@@ -5,7 +5,7 @@
 //! the clocks of all elements, and can find an edit's neighbours without yrs. This module encodes each edit as an
 //! update, and yrs only applies the update.
 
-use crate::state_vector::write_number;
+use crate::state_vector::write_varint;
 
 /// Maximum number of `Run`s (ranges of elements with consecutive clocks) in one `Chunk`. A chunk that exceeds this
 /// limit is split in half. A lookup scans the chunks linearly, and then the ranges in one chunk.
@@ -51,7 +51,7 @@ impl Runs {
         if self.chunks.is_empty() {
             self.chunks.push(Chunk::default());
         }
-        let (chunk, run) = if at == 0 { (0, 0) } else { self.split_after(at) };
+        let (chunk, run) = if at == 0 { (0, 0) } else { self.split_range_at_text_position(at) };
         let before = run.checked_sub(1).map(|run| self.chunks[chunk].runs[run]);
         let right = self.first_clock_at_or_after(chunk, run);
         let runs = &mut self.chunks[chunk].runs;
@@ -67,7 +67,7 @@ impl Runs {
 
     /// Deletes `len` units at position `at`, and passes each deleted clock range to the callback.
     pub fn delete(&mut self, at: u32, len: u32, mut visit: impl FnMut(u64, u64)) {
-        let (mut chunk, mut run) = if at == 0 { (0, 0) } else { self.split_after(at) };
+        let (mut chunk, mut run) = if at == 0 { (0, 0) } else { self.split_range_at_text_position(at) };
         let mut left = len;
         while left > 0 {
             if run == self.chunks[chunk].runs.len() {
@@ -96,7 +96,7 @@ impl Runs {
     /// Splits the range of elements that contains text position `at`, so that a range ends at `at`. `at` counts UTF-16
     /// code units and is at least 1. Returns the chunk index and the index within that chunk of the range after the
     /// split.
-    fn split_after(&mut self, at: u32) -> (usize, usize) {
+    fn split_range_at_text_position(&mut self, at: u32) -> (usize, usize) {
         let mut left = at;
         let mut chunk = 0;
         while self.chunks[chunk].len < left {
@@ -166,8 +166,8 @@ impl<'a> Writer<'a> {
         let Neighbours { left, right } = between;
         self.blocks.push(STRING | flag(left.is_some(), 0x80) | flag(right.is_some(), 0x40));
         for clock in left.into_iter().chain(right) {
-            write_number(&mut self.blocks, self.client);
-            write_number(&mut self.blocks, clock);
+            write_varint(&mut self.blocks, self.client);
+            write_varint(&mut self.blocks, clock);
         }
         if left.is_none() && right.is_none() {
             self.blocks.push(1);
@@ -187,9 +187,9 @@ impl<'a> Writer<'a> {
             update.push(0);
         } else {
             update.push(1);
-            write_number(&mut update, self.count);
-            write_number(&mut update, self.client);
-            write_number(&mut update, self.first);
+            write_varint(&mut update, self.count);
+            write_varint(&mut update, self.client);
+            write_varint(&mut update, self.first);
             update.append(&mut self.blocks);
         }
         self.deleted.sort_unstable();
@@ -205,17 +205,17 @@ impl<'a> Writer<'a> {
             return update;
         }
         update.push(1);
-        write_number(&mut update, self.client);
-        write_number(&mut update, self.deleted.len() as u64);
+        write_varint(&mut update, self.client);
+        write_varint(&mut update, self.deleted.len() as u64);
         for (from, to) in self.deleted {
-            write_number(&mut update, from);
-            write_number(&mut update, to - from);
+            write_varint(&mut update, from);
+            write_varint(&mut update, to - from);
         }
         update
     }
 
     fn text(&mut self, text: &str) {
-        write_number(&mut self.blocks, text.len() as u64);
+        write_varint(&mut self.blocks, text.len() as u64);
         self.blocks.extend(text.as_bytes());
     }
 }

@@ -68,7 +68,7 @@ impl Restorer<'_, '_, '_> {
             self.restore_matched_embeds(&old, &new, (left, right), hunk.old.start);
             delta.push(Delta::Retain(old.units(left..hunk.old.start), None));
             delta.push(Delta::Deleted(old.units(hunk.old.clone())));
-            self.insert_text(&new, hunk.new.clone(), &mut delta);
+            self.append_insertions_to_delta(&new, hunk.new.clone(), &mut delta);
             (left, right) = (hunk.old.end, hunk.new.end);
         }
         self.restore_matched_embeds(&old, &new, (left, right), old.names.len());
@@ -103,7 +103,7 @@ impl Restorer<'_, '_, '_> {
         }
     }
 
-    fn insert_text(&self, new: &Elements, elements: Range<usize>, delta: &mut Vec<Delta<In>>) {
+    fn append_insertions_to_delta(&self, new: &Elements, elements: Range<usize>, delta: &mut Vec<Delta<In>>) {
         let mut at = elements.start;
         while at < elements.end {
             let (piece, end) = new.piece(at);

@@ -7,7 +7,7 @@ use conclave_types::limits::MAX_UPDATE_CLIENTS;
 use conclave_types::{AddedClocks, YjsClient};
 
 use crate::admission::UpdateError;
-use crate::state_vector::{number_len, write_number};
+use crate::state_vector::{varint_encoded_len, write_varint};
 use crate::structure::cut::{Rest, Taken};
 use crate::structure::{Block, Id, Place};
 
@@ -25,7 +25,7 @@ pub struct Sizes {
 
 /// Elements that are too large for any part.
 #[derive(Debug)]
-pub struct TooLarge<'a> {
+pub struct OversizedElements<'a> {
     pub clocks: AddedClocks,
     /// The first bytes of the oversized content, used to guess the kind of content for the report.
     pub content: &'a [u8],
@@ -39,7 +39,7 @@ pub struct Parts<'a> {
     sizes: Sizes,
     full: Vec<Bytes>,
     open: Part,
-    too_large: Vec<TooLarge<'a>>,
+    too_large: Vec<OversizedElements<'a>>,
 }
 
 impl<'a> Parts<'a> {
@@ -48,7 +48,7 @@ impl<'a> Parts<'a> {
     }
 
     /// Takes the list of elements omitted so far, in block order.
-    pub fn take_too_large(&mut self) -> Vec<TooLarge<'a>> {
+    pub fn take_oversized_elements(&mut self) -> Vec<OversizedElements<'a>> {
         std::mem::take(&mut self.too_large)
     }
 
@@ -87,7 +87,7 @@ impl<'a> Parts<'a> {
                     let content = rest.first();
                     let left_out = rest.replace_first_with_placeholder(room(self.sizes.usual))?;
                     self.open.add(at, block.place, &left_out.placeholder);
-                    self.too_large.push(TooLarge { clocks: left_out.clocks, content, bytes: around + bytes });
+                    self.too_large.push(OversizedElements { clocks: left_out.clocks, content, bytes: around + bytes });
                 }
             }
         }
@@ -96,10 +96,12 @@ impl<'a> Parts<'a> {
 
     /// Adds a deleted range. Call this after all blocks are added, with the ranges grouped by client.
     pub fn delete(&mut self, range: &AddedClocks) -> Result<(), UpdateError> {
-        if self.open.size_with_deleted(range) > self.sizes.usual || !self.open.can_refer_to_more_clients(1) {
+        if self.open.size_after_adding_deleted_range(range) > self.sizes.usual
+            || !self.open.can_refer_to_more_clients(1)
+        {
             self.close();
         }
-        let bytes = self.open.size_with_deleted(range);
+        let bytes = self.open.size_after_adding_deleted_range(range);
         if bytes > self.sizes.usual {
             return Err(UpdateError::TooLarge { bytes, limit: self.sizes.usual });
         }
@@ -151,18 +153,18 @@ impl Part {
     fn size_after_adding_block(&self, at: Id, bytes: usize) -> usize {
         let (sections, grown) = match self.sections.get(&at.client) {
             Some(section) => (self.sections.len(), growth(section.count)),
-            None => (self.sections.len() + 1, 1 + number_len(at.client.0) + number_len(at.clock)),
+            None => (self.sections.len() + 1, 1 + varint_encoded_len(at.client.0) + varint_encoded_len(at.clock)),
         };
-        self.bytes + grown + bytes + number_len(sections as u64) + number_len(self.deleted.len() as u64)
+        self.bytes + grown + bytes + varint_encoded_len(sections as u64) + varint_encoded_len(self.deleted.len() as u64)
     }
 
-    fn size_with_deleted(&self, range: &AddedClocks) -> usize {
+    fn size_after_adding_deleted_range(&self, range: &AddedClocks) -> usize {
         let (clients, grown) = match self.deleted.last() {
             Some(deleted) if deleted.client == range.client => (self.deleted.len(), growth(deleted.count)),
-            _ => (self.deleted.len() + 1, 1 + number_len(range.client.0)),
+            _ => (self.deleted.len() + 1, 1 + varint_encoded_len(range.client.0)),
         };
-        let bytes = number_len(range.from) + number_len(range.to - range.from);
-        self.bytes + grown + bytes + number_len(self.sections.len() as u64) + number_len(clients as u64)
+        let bytes = varint_encoded_len(range.from) + varint_encoded_len(range.to - range.from);
+        self.bytes + grown + bytes + varint_encoded_len(self.sections.len() as u64) + varint_encoded_len(clients as u64)
     }
 
     /// True if this part can refer to `clients` more Yjs clients without exceeding `MAX_UPDATE_CLIENTS`.
@@ -174,7 +176,7 @@ impl Part {
         let others = place.needs().map(|on| on.client).filter(|client| *client != at.client);
         self.named.extend(others);
         let section = self.sections.entry(at.client).or_insert_with(|| {
-            self.bytes += 1 + number_len(at.client.0) + number_len(at.clock);
+            self.bytes += 1 + varint_encoded_len(at.client.0) + varint_encoded_len(at.clock);
             Section { from: at.clock, count: 0, blocks: Vec::new() }
         });
         if section.count > 0 {
@@ -188,7 +190,7 @@ impl Part {
     fn delete(&mut self, range: &AddedClocks) {
         self.named.insert(range.client);
         if self.deleted.last().is_none_or(|deleted| deleted.client != range.client) {
-            self.bytes += 1 + number_len(range.client.0);
+            self.bytes += 1 + varint_encoded_len(range.client.0);
             self.deleted.push(Deleted { client: range.client, count: 0, ranges: Vec::new() });
         }
         let Some(deleted) = self.deleted.last_mut() else { return };
@@ -197,25 +199,25 @@ impl Part {
         }
         deleted.count += 1;
         let before = deleted.ranges.len();
-        write_number(&mut deleted.ranges, range.from);
-        write_number(&mut deleted.ranges, range.to - range.from);
+        write_varint(&mut deleted.ranges, range.from);
+        write_varint(&mut deleted.ranges, range.to - range.from);
         self.bytes += deleted.ranges.len() - before;
     }
 
     /// Encodes the part, highest client id first, as Yjs does.
     fn encode(self) -> Bytes {
         let mut update = Vec::with_capacity(self.bytes + 6);
-        write_number(&mut update, self.sections.len() as u64);
+        write_varint(&mut update, self.sections.len() as u64);
         for (client, Section { from, count, blocks }) in self.sections.into_iter().rev() {
-            write_number(&mut update, count);
-            write_number(&mut update, client.0);
-            write_number(&mut update, from);
+            write_varint(&mut update, count);
+            write_varint(&mut update, client.0);
+            write_varint(&mut update, from);
             update.extend(blocks);
         }
-        write_number(&mut update, self.deleted.len() as u64);
+        write_varint(&mut update, self.deleted.len() as u64);
         for Deleted { client, count, ranges } in self.deleted {
-            write_number(&mut update, client.0);
-            write_number(&mut update, count);
+            write_varint(&mut update, client.0);
+            write_varint(&mut update, count);
             update.extend(ranges);
         }
         Bytes::from(update)
@@ -224,5 +226,5 @@ impl Part {
 
 /// Returns how many more bytes `count + 1` needs as a varint than `count` does.
 fn growth(count: u64) -> usize {
-    number_len(count + 1) - number_len(count)
+    varint_encoded_len(count + 1) - varint_encoded_len(count)
 }

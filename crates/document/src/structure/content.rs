@@ -185,7 +185,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
 fn read_scalar_or_container_header(cursor: &mut Cursor<'_>) -> Result<Option<Open>, UpdateError> {
     match cursor.byte()? {
         UNDEFINED | NULL | FALSE | TRUE => {}
-        INTEGER => cursor.skip_signed()?,
+        INTEGER => cursor.skip_signed_varint()?,
         FLOAT32 => drop(cursor.bytes(4)?),
         FLOAT64 | BIG_INTEGER => drop(cursor.bytes(8)?),
         TEXT => drop(cursor.text()?),

@@ -62,7 +62,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Validates and skips a signed varint. Its first byte holds the sign and six bits of the value.
-    pub fn skip_signed(&mut self) -> Result<(), UpdateError> {
+    pub fn skip_signed_varint(&mut self) -> Result<(), UpdateError> {
         let first = self.byte()?;
         let mut number = u64::from(first & 0x3f);
         if first < 0x80 {

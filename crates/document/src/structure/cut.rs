@@ -10,7 +10,7 @@ use super::content::{DELETED, STRING, VALUES, utf16_len, value};
 use super::cursor::Cursor;
 use super::{Block, COLLECTED, CONTENT_BITS, HAS_KEY, HAS_LEFT, HAS_RIGHT, Id, Place};
 use crate::admission::UpdateError;
-use crate::state_vector::{number_len, write_number};
+use crate::state_vector::{varint_encoded_len, write_varint};
 
 /// Maximum size of an encoded varint.
 const MAX_NUMBER_BYTES: usize = 8;
@@ -95,7 +95,7 @@ impl<'a> Rest<'a> {
 
     fn piece(&mut self, run: &Run<'_>) -> Vec<u8> {
         let mut piece = std::mem::take(&mut self.head);
-        run.count.iter().for_each(|count| write_number(&mut piece, *count));
+        run.count.iter().for_each(|count| write_varint(&mut piece, *count));
         piece.extend(run.bytes);
         self.clock += run.clocks;
         self.head = self.continued();
@@ -116,7 +116,7 @@ impl<'a> Rest<'a> {
             placeholder[0] = placeholder[0] & !CONTENT_BITS | DELETED;
             self.elements.skip_first_element()?
         };
-        write_number(&mut placeholder, clocks);
+        write_varint(&mut placeholder, clocks);
         self.clock += clocks;
         self.head = self.continued();
         Ok(LeftOut { clocks: AddedClocks { client, from, to: self.clock }, placeholder })
@@ -136,8 +136,8 @@ impl<'a> Rest<'a> {
         let left = Id { clock: self.clock - 1, ..self.begin() };
         let right = if let Place::Beside { right, .. } = self.block.place { right } else { None };
         for id in [left].into_iter().chain(right) {
-            write_number(&mut head, id.client.0);
-            write_number(&mut head, id.clock);
+            write_varint(&mut head, id.client.0);
+            write_varint(&mut head, id.clock);
         }
         head
     }
@@ -154,8 +154,8 @@ struct Run<'a> {
 impl<'a> Elements<'a> {
     fn take(&mut self, room: usize) -> Result<Option<Run<'a>>, UpdateError> {
         match self {
-            Self::Text(text) => Ok(take_text(text, room)),
-            Self::Values { left, bytes } => take_values(left, bytes, room),
+            Self::Text(text) => Ok(take_text_that_fits(text, room)),
+            Self::Values { left, bytes } => take_values_that_fit(left, bytes, room),
             Self::Whole { bytes, .. } if bytes.len() > room => Ok(None),
             Self::Whole { clocks, bytes } => Ok(Some(Run { count: None, clocks: *clocks, bytes })),
         }
@@ -208,8 +208,8 @@ impl<'a> Elements<'a> {
 }
 
 /// Takes as much text as fits in `room` bytes, without splitting a character or a surrogate pair.
-fn take_text<'a>(text: &mut &'a str, room: usize) -> Option<Run<'a>> {
-    let mut end = room.saturating_sub(number_len(room as u64)).min(text.len());
+fn take_text_that_fits<'a>(text: &mut &'a str, room: usize) -> Option<Run<'a>> {
+    let mut end = room.saturating_sub(varint_encoded_len(room as u64)).min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;
     }
@@ -221,12 +221,12 @@ fn take_text<'a>(text: &mut &'a str, room: usize) -> Option<Run<'a>> {
     Some(Run { count: Some(taken.len() as u64), clocks: utf16_len(taken), bytes: taken.as_bytes() })
 }
 
-fn take_values<'a>(left: &mut u64, bytes: &mut &'a [u8], room: usize) -> Result<Option<Run<'a>>, UpdateError> {
+fn take_values_that_fit<'a>(left: &mut u64, bytes: &mut &'a [u8], room: usize) -> Result<Option<Run<'a>>, UpdateError> {
     let mut cursor = Cursor::new(bytes);
     let (mut count, mut end) = (0, 0);
     while count < *left {
         value(&mut cursor)?;
-        if number_len(count + 1) + cursor.position() > room {
+        if varint_encoded_len(count + 1) + cursor.position() > room {
             break;
         }
         (count, end) = (count + 1, cursor.position());

@@ -14,7 +14,9 @@ const END_OF_INTEGERS: f64 = (1_u128 << 64) as f64;
 pub fn to_json(number: Kept) -> Value {
     let number = match number {
         Kept::Int(integer) => Some(integer.into()),
-        Kept::Float(float) => whole_float(float).and_then(Number::from_i128).or_else(|| Number::from_f64(float)),
+        Kept::Float(float) => {
+            float_to_integer_if_whole(float).and_then(Number::from_i128).or_else(|| Number::from_f64(float))
+        }
     };
     number.map_or(Value::Null, Value::Number)
 }
@@ -37,9 +39,9 @@ pub fn same(one: &Number, other: &Number) -> bool {
 }
 
 fn whole(number: &Number) -> Option<i128> {
-    number.as_i128().or_else(|| whole_float(number.as_f64()?))
+    number.as_i128().or_else(|| float_to_integer_if_whole(number.as_f64()?))
 }
 
-fn whole_float(float: f64) -> Option<i128> {
+fn float_to_integer_if_whole(float: f64) -> Option<i128> {
     (float.trunc() == float && float.abs() < END_OF_INTEGERS).then_some(float as i128)
 }

@@ -67,7 +67,7 @@ impl Editor {
 }
 
 /// Applies `accepted.repair` to the editor's document, and asserts that the document then matches the room's.
-fn assert_equal(author: &Author, accepted: &Accepted, server: &Server) {
+fn assert_editor_matches_room_after_repair(author: &Author, accepted: &Accepted, server: &Server) {
     // The simulated editor holds back a whole update if a dependency is missing, whereas Yjs applies as much as it can.
     // The room may thus have accepted blocks that the editor has not applied. Apply the accepted parts to the editor,
     // so that both have the same blocks.
@@ -147,7 +147,7 @@ proptest! {
         let mut room = Server { log: server.log[..known].to_vec(), clocks: clocks.clone() };
         let accepted = accept(&editor.answer(&clocks), Some(&clocks), max).expect("can be read");
         push(&mut room, &accepted.parts, max);
-        assert_equal(&editor.author, &accepted, &room);
+        assert_editor_matches_room_after_repair(&editor.author, &accepted, &room);
         prop_assert_eq!(accepted.repair.is_some(), !accepted.left_out.is_empty());
         prop_assert_eq!(accepted.missing.is_empty(), editor.pending.is_empty(), "{:?}", accepted.missing);
 
@@ -164,7 +164,7 @@ proptest! {
         let rest = accept(&editor.answer(&clocks), Some(&clocks), max).expect("can be read");
         prop_assert!(rest.missing.is_empty() && rest.left_out.is_empty(), "{:?}", rest);
         push(&mut room, &rest.parts, max);
-        assert_equal(&editor.author, &rest, &room);
+        assert_editor_matches_room_after_repair(&editor.author, &rest, &room);
     }
 }
 

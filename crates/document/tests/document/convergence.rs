@@ -147,7 +147,7 @@ proptest! {
         for (replica, _) in &replicas {
             prop_assert_eq!(replica.text("text"), late.text("text"));
             prop_assert_eq!(replica.clocks(), server.clocks.clone());
-            prop_assert!(!replica.has_pending());
+            prop_assert!(!replica.has_updates_awaiting_dependencies());
         }
     }
 }

@@ -55,7 +55,7 @@ proptest! {
                     prop_assert!(to_json(Some(&compacted), &[]).is_ok());
                     let mut replica = Replica::new(YjsClient(99));
                     prop_assert!(replica.apply(&base).is_ok() && replica.apply(&tampered).is_ok());
-                    prop_assert!(!replica.has_pending());
+                    prop_assert!(!replica.has_updates_awaiting_dependencies());
                     prop_assert_eq!(replica.clocks(), known);
                 }
                 // The corrupted update may name a right neighbour that really lies to the left of the new element.

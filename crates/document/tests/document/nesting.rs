@@ -37,7 +37,7 @@ pub fn nested(from: u64, count: u64) -> Bytes {
     Bytes::from(update)
 }
 
-fn update_deleting_all_clocks(clocks: u64) -> Bytes {
+fn update_deleting_all_elements(clocks: u64) -> Bytes {
     let mut update = vec![0, 1, 1, 1, 0];
     number(clocks, &mut update);
     Bytes::from(update)
@@ -65,7 +65,7 @@ fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), DEEPEST);
         // After an update deletes all nested types, the document compacts to an empty array.
-        let base = compact(Some(&base), &[update_deleting_all_clocks(100_000)], &clocks).expect("compacts");
+        let base = compact(Some(&base), &[update_deleting_all_elements(100_000)], &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
         assert!(base.len() < 100, "{} bytes", base.len());
         let mut replica = Replica::new(YjsClient(2));
@@ -98,7 +98,7 @@ fn arrays_nested_300_deep_can_be_compacted_read_and_deleted_on_a_small_stack() {
         let clocks = Clocks::from([(CLIENT, 300)]);
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(depth(Some(&base), &[]), 301, "with the root type");
-        tail.push(update_deleting_all_clocks(300));
+        tail.push(update_deleting_all_elements(300));
         let base = compact(None, &tail, &clocks).expect("compacts");
         assert_eq!(to_json(Some(&base), &[]).expect("shows").to_string(), r#"{"t":[]}"#);
     });

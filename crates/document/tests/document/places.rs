@@ -135,7 +135,7 @@ fn out_of_order_update_is_pending_until_its_dependencies_arrive() {
     for at in [2, 1, 0] {
         assert_eq!(replica.text("t"), "");
         replica.apply(&updates[at]).expect("applies");
-        assert_eq!(replica.has_pending(), at > 0);
+        assert_eq!(replica.has_updates_awaiting_dependencies(), at > 0);
     }
     assert_eq!((replica.text("t"), replica.clocks()), ("cba".to_owned(), author.clocks()));
 }

@@ -48,7 +48,7 @@ fn copy(log: &[Bytes]) -> Author {
 }
 
 /// Simulates authors that edit concurrently and then repeatedly paste large content into each other's pastes.
-fn large_session(seed: u64, gc_mode: GcMode) -> (Server, Vec<Author>) {
+fn simulate_authors_pasting_large_content(seed: u64, gc_mode: GcMode) -> (Server, Vec<Author>) {
     let (mut server, mut authors) = session(seed, gc_mode, 40);
     let mut random = Random::new(seed ^ 0x5e);
     for _ in 0..3 {
@@ -105,7 +105,7 @@ proptest! {
 
     #[test]
     fn parts_of_a_split_document_rebuild_the_document(seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..4_000) {
-        let (server, authors) = large_session(seed, gc_mode);
+        let (server, authors) = simulate_authors_pasting_large_content(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = check(&[], &whole, max);
         prop_assert!(parts.len() > 1);
@@ -117,7 +117,7 @@ proptest! {
     fn applying_all_parts_of_a_split_diff_equals_applying_the_diff(
         seed in any::<u64>(), gc_mode in gc_mode(), left in 0_usize..50, max in SMALL_PART_BYTES..4_000,
     ) {
-        let (server, authors) = large_session(seed, gc_mode);
+        let (server, authors) = simulate_authors_pasting_large_content(seed, gc_mode);
         let left = left.min(server.log.len());
         let known = conclave_document::encode_state_vector(&clocks_of(&server, left));
         let vector = <StateVector as yrs::updates::decoder::Decode>::decode_v1(&known).expect("decodes");
@@ -131,7 +131,7 @@ proptest! {
     fn client_that_edits_while_receiving_a_split_update_still_converges(
         seed in any::<u64>(), gc_mode in gc_mode(), max in SMALL_PART_BYTES..2_000, after in 0_usize..100,
     ) {
-        let (_, authors) = large_session(seed, gc_mode);
+        let (_, authors) = simulate_authors_pasting_large_content(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = split(&whole, max).expect("splits");
         // Try client ids below and above those of the neighbouring blocks.
@@ -154,7 +154,7 @@ proptest! {
     /// content from an update must not change the resulting document.
     #[test]
     fn stripping_deleted_content_from_an_update_does_not_change_the_document(seed in any::<u64>(), max in SMALL_PART_BYTES..4_000) {
-        let (_, authors) = large_session(seed, GcMode::KeepsSubdocuments);
+        let (_, authors) = simulate_authors_pasting_large_content(seed, GcMode::KeepsSubdocuments);
         let whole = authors[0].encode();
         let collected = collect(&whole);
         prop_assert!(collected.len() < whole.len());

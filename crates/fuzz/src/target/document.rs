@@ -73,7 +73,7 @@ fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
     let Some(follower) = replica else { return };
     match follower.apply(update) {
         Ok(_) => {
-            assert!(!follower.has_pending(), "what fits is kept aside");
+            assert!(!follower.has_updates_awaiting_dependencies(), "what fits is kept aside");
             assert_eq!(follower.clocks(), held.clocks, "a client counts other clocks");
         }
         Err(ReplicaError::OutOfRange { .. } | ReplicaError::SplitsCharacter { .. }) => panic!("an update is no edit"),

@@ -121,7 +121,7 @@ impl Play {
             0 => {
                 let message = match self.dialect {
                     Dialect::YWebsocket => Message::read(rest),
-                    Dialect::Hocuspocus { .. } => Message::read_named(rest).map(|(_, message)| message),
+                    Dialect::Hocuspocus { .. } => Message::read_hocuspocus_message(rest).map(|(_, message)| message),
                 };
                 message.into_iter().for_each(|message| self.hear(message));
             }
@@ -236,7 +236,7 @@ impl Play {
             self.refused += u64::from(refused.as_ref() == Some(&message));
             let read = match self.dialect {
                 Dialect::YWebsocket => Message::read(&message),
-                Dialect::Hocuspocus { .. } => Message::read_named(&message).map(|(_, message)| message),
+                Dialect::Hocuspocus { .. } => Message::read_hocuspocus_message(&message).map(|(_, message)| message),
             };
             self.is_asked |= matches!(read, Ok(Message::SyncStep1(_)));
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use conclave_proto::envelope::{
-    ClientEnvelope, ServerEnvelope, peek_field_1, peek_revision, resubscribe, with_after_revision, with_credit,
+    ClientEnvelope, ServerEnvelope, peek_resource_name, peek_revision, resubscribe, with_after_revision, with_credit,
     without_sequence,
 };
 use conclave_proto::events::EventBatch;
@@ -66,13 +66,13 @@ impl Target for Frames {
         let credit = input.parts.get(1).map_or(&[][..], |part| part);
         let client = check_client_frame_parsing(frame);
         let server = check_server_frame_parsing(frame);
-        if let (Ok(peeked), Ok(decoded)) = (peek_field_1(frame), v1::GetRoomRequest::decode(frame)) {
+        if let (Ok(peeked), Ok(decoded)) = (peek_resource_name(frame), v1::GetRoomRequest::decode(frame)) {
             assert_eq!(peeked.unwrap_or_default(), decoded.name, "another resource");
         }
         if let (Ok(peeked), Ok(decoded)) = (peek_revision(frame), v1::WatchRoomResponse::decode(frame)) {
             assert_eq!(peeked, decoded.revision, "another revision");
         }
-        check_rewritten_frame(frame, credit);
+        check_frame_parses_after_resend_rewrites(frame, credit);
         if client || server { Outcome::Passed } else { Outcome::Refused }
     }
 }
@@ -103,7 +103,7 @@ fn check_server_frame_parsing(frame: &[u8]) -> bool {
 
 /// The gateway rewrites a client frame before resending it, for example by removing the sequence number. Checks that a
 /// valid frame still parses after each kind of rewrite.
-fn check_rewritten_frame(frame: &[u8], credit: &[u8]) {
+fn check_frame_parses_after_resend_rewrites(frame: &[u8], credit: &[u8]) {
     let Ok(peeked) = ClientEnvelope::peek(frame) else { return };
     let again = without_sequence(frame).expect("a frame that was read");
     let expected = ClientEnvelope { sequence: 0, ..peeked };

@@ -45,19 +45,19 @@ impl Held {
         };
         to_json(None, &self.log).expect("what compacts is shown");
         to_json(Some(&base), &[]).expect("a compacted document is shown");
-        self.check_encoded(&base);
-        self.check_diffs(&base);
+        self.check_whole_document_is_a_valid_update(&base);
+        self.check_diffs_contain_the_missing_elements(&base);
         self.check_client_applies_whole_document(&base);
         self.check_client_applies_updates_one_by_one();
         for max_bytes in [24, base.len() / 3] {
-            self.check_parts(&base, max_bytes);
+            self.check_document_splits_into_valid_updates(&base, max_bytes);
         }
         Ok(base)
     }
 
     /// Checks `whole`, which is the entire document encoded as one update. The update must pass the server's validation
     /// and must give the state vector `self.clocks`.
-    fn check_encoded(&self, whole: &[u8]) {
+    fn check_whole_document_is_a_valid_update(&self, whole: &[u8]) {
         let clocks = if whole.len() > MAX_UPDATE_BYTES { return } else { admit(whole) };
         let clocks = clocks.unwrap_or_else(|error| panic!("what was encoded is not admitted: {error}"));
         assert!(clocks.required.is_empty(), "a whole document builds on something: {:?}", clocks.required);
@@ -66,7 +66,7 @@ impl Held {
         assert_eq!(ends, self.clocks, "a whole document has other clocks");
     }
 
-    fn check_diffs(&self, base: &[u8]) {
+    fn check_diffs_contain_the_missing_elements(&self, base: &[u8]) {
         assert_eq!(diff(base, &Clocks::new()).expect("the whole"), base);
         for (keeps, of) in [(1, 1), (1, 2), (2, 3)] {
             let known: Clocks = self.clocks.iter().map(|(client, clock)| (*client, clock * keeps / of)).collect();
@@ -90,7 +90,7 @@ impl Held {
             Err(ReplicaError::Document(DocumentError::Invalid(UpdateError::TypeNesting { .. }))) => {}
             applied => {
                 applied.expect("a client applies a compacted document");
-                self.check_replica(&taken);
+                self.check_client_copy_is_complete(&taken);
             }
         }
     }
@@ -101,15 +101,17 @@ impl Held {
     fn check_client_applies_updates_one_by_one(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
-            self.check_replica(&followed);
+            self.check_client_copy_is_complete(&followed);
         }
     }
 
     /// Checks that an up-to-date client has no pending updates and can encode the whole document again.
-    fn check_replica(&self, replica: &Replica) {
-        assert!(!replica.has_pending(), "what fits is kept aside");
+    fn check_client_copy_is_complete(&self, replica: &Replica) {
+        assert!(!replica.has_updates_awaiting_dependencies(), "what fits is kept aside");
         assert_eq!(replica.clocks(), self.clocks, "a client counts other clocks");
-        self.check_encoded(&replica.diff(&Clocks::new()).expect("a client encodes what it has"));
+        self.check_whole_document_is_a_valid_update(
+            &replica.diff(&Clocks::new()).expect("a client encodes what it has"),
+        );
         let nothing = replica.diff(&self.clocks).expect("a client encodes what is lacking");
         let nothing = validate(&nothing).expect("what a client encodes is valid");
         assert_eq!(nothing.added, [], "a client lacks something of itself");
@@ -117,10 +119,12 @@ impl Held {
 
     /// Splits the document into several updates. Checks that the server accepts them in order, and that together they
     /// give the same state vector.
-    fn check_parts(&self, whole: &Bytes, max_bytes: usize) {
+    fn check_document_splits_into_valid_updates(&self, whole: &Bytes, max_bytes: usize) {
         let parts = match split(whole, max_bytes) {
             Ok(parts) => parts,
-            Err(UpdateError::TooLarge { bytes, limit }) => return assert!(limit == max_bytes && bytes > max_bytes),
+            Err(UpdateError::TooLarge { bytes, limit }) => {
+                return assert!(limit == max_bytes && bytes > max_bytes);
+            }
             Err(error) => panic!("a compacted document is not split: {error}"),
         };
         let mut sent = Held::default();

@@ -1,7 +1,7 @@
 //! Fuzzes y-protocols messages (y-websocket and Hocuspocus dialects) and the tracking of awareness state.
 
 use bytes::Bytes;
-use conclave_y_protocols::awareness::{self, LocalStates, MAX_ENTRIES, RemoteStates};
+use conclave_y_protocols::awareness::{self, LocalAwarenessStates, MAX_ENTRIES, RemoteAwarenessStates};
 use conclave_y_protocols::{Dialect, Message, MessageError};
 
 use super::{Outcome, Target};
@@ -44,7 +44,7 @@ impl Target for Messages {
                 check_round_trip(&Dialect::YWebsocket, message);
                 read += 1;
             }
-            if let Ok((name, message)) = Message::read_named(part) {
+            if let Ok((name, message)) = Message::read_hocuspocus_message(part) {
                 check_round_trip(&Dialect::Hocuspocus { name: name.to_owned() }, message);
                 read += 1;
             }
@@ -105,7 +105,7 @@ fn check_round_trip(dialect: &Dialect, message: Message<'_>) {
     let Some(again) = again else { return };
     let read = match dialect {
         Dialect::YWebsocket => Message::read(&again),
-        Dialect::Hocuspocus { name } => Message::read_named(&again).map(|(read, message)| {
+        Dialect::Hocuspocus { name } => Message::read_hocuspocus_message(&again).map(|(read, message)| {
             assert_eq!(read, name, "another document");
             message
         }),
@@ -116,7 +116,7 @@ fn check_round_trip(dialect: &Dialect, message: Message<'_>) {
 /// Applies awareness updates from several editors. Then checks that no awareness state remains after all editors have
 /// left.
 fn remember(parts: &[Bytes]) {
-    let (mut heard, mut shown) = (RemoteStates::default(), LocalStates::default());
+    let (mut heard, mut shown) = (RemoteAwarenessStates::default(), LocalAwarenessStates::default());
     for (source, part) in (0..SOURCES).cycle().zip(parts) {
         if let Some(told) = heard.hear(source, part) {
             assert!(is_decodable_awareness(&told), "an editor is told what is no awareness");

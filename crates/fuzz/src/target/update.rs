@@ -49,7 +49,7 @@ impl Target for Updates {
             Ok(clocks) => clocks,
             Err(error) => {
                 assert!(
-                    validated.is_err() || is_undetectable_by_validate(&error),
+                    validated.is_err() || is_error_that_validate_does_not_check(&error),
                     "{error} is said by admission alone"
                 );
                 return Outcome::Refused;
@@ -74,7 +74,7 @@ impl Target for Updates {
 }
 
 /// True for errors that [`validate`] does not check for.
-fn is_undetectable_by_validate(error: &UpdateError) -> bool {
+fn is_error_that_validate_does_not_check(error: &UpdateError) -> bool {
     matches!(error, UpdateError::Unreadable(_) | UpdateError::Inapplicable(_) | UpdateError::TypeNesting { .. })
 }
 
@@ -83,7 +83,9 @@ fn is_undetectable_by_validate(error: &UpdateError) -> bool {
 fn check_split(update: &Bytes, whole: &UpdateClocks, max_bytes: usize) {
     let parts = match split(update, max_bytes) {
         Ok(parts) => parts,
-        Err(UpdateError::TooLarge { bytes, limit }) => return assert!(limit == max_bytes && bytes > max_bytes),
+        Err(UpdateError::TooLarge { bytes, limit }) => {
+            return assert!(limit == max_bytes && bytes > max_bytes);
+        }
         Err(error) => panic!("what is admitted is not split: {error}"),
     };
     let mut held = Held { log: Vec::new(), clocks: required_state_vector(whole) };

@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_proto::envelope::NO_CREATE;
 use conclave_proto::envelope::{
-    Body, ClientEnvelope, body, peek_field_1, resubscribe, with_after_revision, with_credit, without_sequence,
+    Body, ClientEnvelope, body, peek_resource_name, resubscribe, with_after_revision, with_credit, without_sequence,
 };
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClientFrame, Credit, ErrorReason, ServerFrame, client_frame, server_frame};
@@ -30,7 +30,7 @@ use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use prost::{Message, encoding};
 
 use crate::frames::{framed, prefixed};
-use crate::retained::RetainedBudget;
+use crate::retained::ResendMemoryBudget;
 
 /// Maximum total size of the Subscribe and AttachParticipant requests that the gateway keeps for one session. A
 /// Subscribe holds only a resource name and an optional state vector, so normal sessions stay far below this limit.
@@ -53,7 +53,7 @@ pub struct ActiveRequests {
     subscriptions: BTreeMap<u64, Subscription>,
     participant: Option<Kept>,
     bytes: usize,
-    budget: Arc<RetainedBudget>,
+    budget: Arc<ResendMemoryBudget>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,7 +103,7 @@ pub struct Resumed {
 }
 
 impl ActiveRequests {
-    pub fn new(budget: Arc<RetainedBudget>) -> Self {
+    pub fn new(budget: Arc<ResendMemoryBudget>) -> Self {
         ActiveRequests { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
     }
 
@@ -302,7 +302,7 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     let envelope = ClientEnvelope::peek(frame)?;
     let request = envelope.subscribe().unwrap_or_default();
     // Ignore a malformed request here; the host rejects it.
-    let resource = peek_field_1(request).unwrap_or_default();
+    let resource = peek_resource_name(request).unwrap_or_default();
     let is_document = resource.is_some_and(|resource| resource.contains("/documents/"));
     if revision == 0 || !is_document {
         return resubscribe(frame, revision);
@@ -336,7 +336,7 @@ mod tests {
     const FAILED: Option<Body<'static>> = Some(Body { field: body::STATUS, message: &[] });
 
     fn active_requests() -> ActiveRequests {
-        ActiveRequests::new(RetainedBudget::new(1 << 20))
+        ActiveRequests::new(ResendMemoryBudget::new(1 << 20))
     }
 
     fn subscribe(resource: &str, after_revision: u64) -> Asked {
@@ -447,7 +447,7 @@ mod tests {
 
     #[test]
     fn repeated_flow_control_credits_are_summed_without_using_more_memory() {
-        let budget = RetainedBudget::new(1 << 20);
+        let budget = ResendMemoryBudget::new(1 << 20);
         let mut active_requests = ActiveRequests::new(budget.clone());
         let credit = |events| Asked::Credit(Credit { events });
         let with = |credit| {
@@ -495,7 +495,7 @@ mod tests {
 
     #[test]
     fn ending_a_request_returns_its_bytes_to_the_memory_budget() {
-        let budget = RetainedBudget::new(1 << 20);
+        let budget = ResendMemoryBudget::new(1 << 20);
         let mut active_requests = ActiveRequests::new(budget.clone());
         for round in 0..3 {
             begin(&mut active_requests, 3 * round + 1, 1, subscribe("one", 0));
@@ -514,7 +514,7 @@ mod tests {
 
     #[test]
     fn failover_sends_one_error_for_each_request_that_was_too_large_to_keep() {
-        let budget = RetainedBudget::new(60);
+        let budget = ResendMemoryBudget::new(60);
         let mut active_requests = ActiveRequests::new(budget.clone());
         begin(&mut active_requests, 1, 1, subscribe("one", 0));
         begin(&mut active_requests, 2, 2, subscribe(&"two".repeat(20), 0));

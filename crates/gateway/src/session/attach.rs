@@ -10,7 +10,7 @@ use tonic::body::Body;
 
 use crate::core::Core;
 use crate::frames::{Deframer, Run};
-use crate::pool::StreamGuard;
+use crate::pool::OpenStreamGuard;
 use crate::retry_loop::{Failed, RetryLoop, STREAM_RETRY_TIMEOUT};
 use crate::routing::ShardHost;
 use crate::session::CONNECT_PATH;
@@ -38,7 +38,7 @@ pub struct Attached {
     pub deframer: Deframer,
     /// The host's first frames, starting with Welcome. Not processed yet.
     pub first: Run,
-    pub _guard: StreamGuard,
+    pub _guard: OpenStreamGuard,
 }
 
 /// A host stream that failed while its session continues.

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_types::limits::{MAX_UNACKNOWLEDGED_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
 
-use crate::retained::RetainedBudget;
+use crate::retained::ResendMemoryBudget;
 
 /// Limits on the number and total size of a session's unanswered frames. Durable writes and all other frames are
 /// counted separately (see [`FrameClass`]). When either limit is reached, the gateway stops reading from the client.
@@ -54,13 +54,13 @@ pub struct Ledger {
     durable: Load,
     transient: Load,
     highest: u64,
-    budget: Arc<RetainedBudget>,
+    budget: Arc<ResendMemoryBudget>,
 }
 
 impl Ledger {
     /// Creates an empty list of unanswered frames. `sent` is the highest sequence number that the client used on
     /// earlier streams of the same session.
-    pub fn new(sent: u64, budget: Arc<RetainedBudget>) -> Self {
+    pub fn new(sent: u64, budget: Arc<ResendMemoryBudget>) -> Self {
         Ledger {
             frames: VecDeque::new(),
             answered: 0,
@@ -138,12 +138,12 @@ impl Ledger {
     }
 
     /// True if any durable frame is unanswered.
-    pub fn has_durable(&self) -> bool {
+    pub fn has_unanswered_durable_frame(&self) -> bool {
         self.durable.frames > 0
     }
 
     /// The highest sequence sent so far.
-    pub fn highest_sent(&self) -> u64 {
+    pub fn highest_sent_sequence(&self) -> u64 {
         self.highest
     }
 
@@ -186,7 +186,7 @@ mod tests {
     }
 
     fn ledger() -> Ledger {
-        Ledger::new(0, RetainedBudget::new(1 << 20))
+        Ledger::new(0, ResendMemoryBudget::new(1 << 20))
     }
 
     #[test]
@@ -199,7 +199,7 @@ mod tests {
             assert!(ledger.answer(answered).is_some());
         }
         assert_eq!(ledger.unanswered().cloned().collect::<Vec<_>>(), [frame(3), frame(4), frame(6)]);
-        assert_eq!(ledger.highest_sent(), 6);
+        assert_eq!(ledger.highest_sent_sequence(), 6);
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod tests {
 
     #[test]
     fn sessions_share_one_memory_budget_for_unanswered_frames_and_release_it() {
-        let budget = RetainedBudget::new(10);
+        let budget = ResendMemoryBudget::new(10);
         let mut greedy = Ledger::new(0, budget.clone());
         greedy.keep(1, FrameClass::Durable, Bytes::from(vec![0; 12]));
         let mut other = Ledger::new(0, budget.clone());

@@ -85,10 +85,10 @@ impl<'a> Relay<'a> {
     async fn relay(&mut self, router: &Router, shard: ShardId) -> Result<std::convert::Infallible, Stopped> {
         let mut led_elsewhere = pin!(router.wait_for_other_leader(shard, self.host.host.node));
         let first = std::mem::take(&mut self.host.first);
-        self.take_from_host(first)?;
+        self.queue_host_frames_for_client(first)?;
         self.to_client.extend(std::mem::take(&mut self.ended));
         let rest = std::mem::take(&mut self.client.rest);
-        self.take_from_client(rest)?;
+        self.queue_client_frames_for_host(rest)?;
         let client_sender = self.client.to_client.clone();
         loop {
             if self.leave.is_some() && self.to_client.is_empty() {
@@ -107,14 +107,14 @@ impl<'a> Relay<'a> {
                     Ok(permit) => permit.send(Part::Data(self.to_client.pop_front().expect("just seen"))),
                     Err(_) => return Err(Stopped::End(End::ClientGone)),
                 },
-                read = wire::read(&mut self.host.body), if self.to_client.is_empty() => self.read_host(read)?,
-                permit = reserve(host_sender.as_ref()), if write_host => self.write_host(permit),
+                read = wire::read(&mut self.host.body), if self.to_client.is_empty() => self.handle_read_from_host(read)?,
+                permit = reserve(host_sender.as_ref()), if write_host => self.send_next_to_host(permit),
                 (leader, term) = &mut led_elsewhere, if self.leave.is_none() => {
                     self.leave = Some(Failed::deposed(&leader, term));
                 }
                 run = self.client.read(), if read_client => {
                     let run = run.map_err(Stopped::End)?;
-                    self.take_from_client(run)?;
+                    self.queue_client_frames_for_host(run)?;
                 }
             }
         }
@@ -122,14 +122,14 @@ impl<'a> Relay<'a> {
 
     /// Sends the next queued data to the host. If the queue is empty, tells the host that the client has finished
     /// sending.
-    fn write_host(&mut self, permit: Option<mpsc::Permit<'_, Part>>) {
+    fn send_next_to_host(&mut self, permit: Option<mpsc::Permit<'_, Part>>) {
         match (permit, self.to_host.pop_front()) {
             (Some(permit), Some(bytes)) => permit.send(Part::Data(bytes)),
             (Some(permit), None) => {
                 permit.send(Part::End);
                 self.host.to_host = None;
             }
-            // The host has stopped accepting request data, so discard the queue. `read_host` will learn the reason from
+            // The host has stopped accepting request data, so discard the queue. `handle_read_from_host` will learn the reason from
             // the host's response.
             (None, _) => {
                 self.to_host.clear();
@@ -138,10 +138,10 @@ impl<'a> Relay<'a> {
         }
     }
 
-    fn read_host(&mut self, read: Read) -> Result<(), Stopped> {
+    fn handle_read_from_host(&mut self, read: Read) -> Result<(), Stopped> {
         match read {
             Read::Data(bytes) => match self.host.deframer.push_without_copying(bytes) {
-                Ok(runs) => runs.into_iter().try_for_each(|run| self.take_from_host(run)),
+                Ok(runs) => runs.into_iter().try_for_each(|run| self.queue_host_frames_for_client(run)),
                 Err(_) => Err(self.lost(Failed::cut())),
             },
             Read::Broken => Err(self.lost(Failed::cut())),
@@ -163,7 +163,7 @@ impl<'a> Relay<'a> {
 
     /// Queues the client's frames for the host. Keeps each frame that expects a reply, so that it can be resent after a
     /// failover.
-    fn take_from_client(&mut self, run: Run) -> Result<(), Stopped> {
+    fn queue_client_frames_for_host(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_in.add(run.messages().count() as u64);
         let run = if self.session.levels.is_upgrading() { self.reject_unsupported_methods(run) } else { run };
         for message in run.messages() {
@@ -208,7 +208,7 @@ impl<'a> Relay<'a> {
     }
 
     /// Queues the host's frames for the client, except duplicate replies and GoAway.
-    fn take_from_host(&mut self, run: Run) -> Result<(), Stopped> {
+    fn queue_host_frames_for_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_out.add(run.messages().count() as u64);
         let mut withheld = Vec::new();
         for message in run.messages() {

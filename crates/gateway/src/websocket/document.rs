@@ -100,7 +100,7 @@ async fn talk<E: EditorConnection>(
                     for frame in frames {
                         editor.take(frame, &mut out);
                         if editor.has_large_outgoing_update() {
-                            (editor, out) = settle_on_blocking_thread(editor, out).await?;
+                            (editor, out) = split_document_on_blocking_thread(editor, out).await?;
                         }
                     }
                 }
@@ -112,7 +112,7 @@ async fn talk<E: EditorConnection>(
                     return Ok(());
                 }
                 if ctx.authority.feature_level() > FeatureLevel::FIRST {
-                    editor.set_upgraded();
+                    editor.raise_update_size_limit_after_upgrade();
                 }
                 editor.ping(&mut out);
             }
@@ -181,7 +181,7 @@ async fn process_large_message(
 /// Splits a large document into messages for the editor. Runs on a blocking thread, because splitting may take a tenth
 /// of a second. The semaphore for large editor messages is not needed here: that semaphore guards against malicious
 /// input, and stored documents are already validated.
-async fn settle_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
+async fn split_document_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);
         (editor, out)

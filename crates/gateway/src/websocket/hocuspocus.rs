@@ -91,7 +91,7 @@ impl Serving<'_> {
         let leaving = async { while tasks.join_next().await.is_some() {} };
         let closing = async {
             if let Err(Some(close)) = turned {
-                closing::close(&ctx.core, socket, None, provider.close_socket(close)).await;
+                closing::close(&ctx.core, socket, None, provider.close_code_that_allows_reconnect(close)).await;
             }
         };
         tokio::join!(leaving, closing);
@@ -128,7 +128,7 @@ impl Serving<'_> {
                 }
                 _ = ping.tick() => {
                     self.socket.ping().await.map_err(|_| None)?;
-                    self.write(vec![self.provider.keep_alive()]).await?;
+                    self.write(vec![self.provider.keep_alive_message()]).await?;
                 }
                 () = tokio::time::sleep_until(silent_until), if !self.begun => {
                     return Err(Some(Close::new(Close::SILENT, "no token came in time")));
@@ -139,13 +139,13 @@ impl Serving<'_> {
 
     async fn hear(&mut self, bytes: Bytes) -> Result<(), Option<Close>> {
         let malformed = |error: MessageError| Some(Close::new(Close::MALFORMED, error.to_string()));
-        let (name, message) = Message::read_named(&bytes).map_err(malformed)?;
+        let (name, message) = Message::read_hocuspocus_message(&bytes).map_err(malformed)?;
         match (self.documents.get_mut(name), message) {
             (_, Message::Ping) => self.write(vec![vec![PONG]]).await,
             (_, Message::Pong) => Ok(()),
             (_, Message::Token(Credentials { token, version })) => {
                 self.provider = Provider::of(version);
-                self.take_token(name, token).await
+                self.handle_token_message(name, token).await
             }
             (_, Message::Close) => {
                 self.documents.remove(name);
@@ -180,7 +180,7 @@ impl Serving<'_> {
     /// Handles a token message. The first token for a document opens the document, and later tokens extend the access.
     /// If a later token has different claims, the gateway closes the socket. The editor then reconnects and reopens all
     /// its documents.
-    async fn take_token(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
+    async fn handle_token_message(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
         let admitted = match has_room {
@@ -250,7 +250,7 @@ impl Serving<'_> {
             // Close the whole socket, because an editor fetches a new token only when it opens a new socket.
             Close::UNAUTHENTICATED => Err(Some(close)),
             Close::RESTART | Close::TRY_AGAIN | Close::INTERNAL => Err(Some(close)),
-            _ => self.write(self.provider.close_document(&dialect, &close)).await,
+            _ => self.write(self.provider.close_document_messages(&dialect, &close)).await,
         }
     }
 
@@ -363,7 +363,7 @@ impl EditorConnection for Share {
     }
 
     fn message(bytes: &[u8]) -> Result<Message<'_>, MessageError> {
-        Message::read_named(bytes).map(|(_, message)| message)
+        Message::read_hocuspocus_message(bytes).map(|(_, message)| message)
     }
 }
 

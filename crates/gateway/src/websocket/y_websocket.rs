@@ -17,7 +17,7 @@ pub async fn serve(ctx: &SocketContext, asked: Asked, mut socket: Socket) {
         Err(close) => Some(close),
     };
     if let Some(close) = close {
-        let denied = close.is_final().then(|| Dialect::YWebsocket.denied(&close.reason));
+        let denied = close.is_permanent_failure().then(|| Dialect::YWebsocket.denied(&close.reason));
         closing::close(&ctx.core, socket, denied, close).await;
     }
 }

@@ -13,8 +13,8 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::ServiceExt;
 
+use crate::await_with_timeout;
 use crate::front::{Front, token};
-use crate::in_time;
 use crate::scripted::ScriptedHost;
 
 /// Builds a GetRoom request with one gzip-compressed message. Its `grpc-encoding` header is set to `encoding`.
@@ -42,7 +42,7 @@ async fn gzip_requests_reach_the_host_uncompressed() {
     assert_eq!(call.read::<GetRoomRequest>().await, request);
     call.send(&GetRoomResponse::default()).await;
     call.end(Status::ok("")).await;
-    let response = in_time(calling).await.unwrap().unwrap();
+    let response = await_with_timeout(calling).await.unwrap().unwrap();
     assert!(!response.headers().contains_key("grpc-status"), "{:?}", response.headers());
 }
 
@@ -50,7 +50,7 @@ async fn gzip_requests_reach_the_host_uncompressed() {
 async fn unsupported_encoding_is_rejected_with_a_list_of_supported_encodings() {
     let front = Front::start(vec!["127.0.0.1:1".to_owned()], GatewayOptions::default()).await;
     let calling = front.channel().await.oneshot(call("snappy", &GetRoomRequest::default()));
-    let response = in_time(calling).await.unwrap();
+    let response = await_with_timeout(calling).await.unwrap();
     assert_eq!(response.headers()["grpc-status"], "12");
     assert_eq!(response.headers()["grpc-accept-encoding"], "identity,gzip");
 }

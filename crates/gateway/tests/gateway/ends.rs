@@ -9,10 +9,10 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tonic::{CancellationHandle, Streaming};
 
-use crate::front::{Front, channel_to, stream_over};
+use crate::front::{Front, channel_to, open_session_stream_on_channel};
 use crate::scripted::{Call, ScriptedHost};
 use crate::subscriptions::welcome;
-use crate::{frame, hello, in_time, next};
+use crate::{await_with_timeout, frame, hello, next};
 
 /// Test fixture: a session on the first of two hosts, with a client connection that the test can break.
 struct Fixture {
@@ -31,7 +31,7 @@ impl Fixture {
         let addresses = hosts.iter().map(|host| host.address.clone()).collect();
         let front = Front::start(addresses, GatewayOptions::default()).await;
         let (address, connection) = cuttable(front.address.clone()).await;
-        let (frames, mut stream, cancel) = stream_over(channel_to(&address).await, hello()).await;
+        let (frames, mut stream, cancel) = open_session_stream_on_channel(channel_to(&address).await, hello()).await;
         let mut call = welcome(&mut hosts[0]).await;
         next(&mut stream).await;
         frames.send(frame(1)).await.unwrap();
@@ -59,7 +59,7 @@ async fn client_half_close_is_forwarded_to_the_host() {
     drop(fixture.frames);
     assert!(fixture.call.ended().await);
     fixture.call.end(tonic::Status::ok("")).await;
-    assert!(in_time(fixture.stream.message()).await.unwrap().is_none());
+    assert!(await_with_timeout(fixture.stream.message()).await.unwrap().is_none());
 }
 
 #[tokio::test]

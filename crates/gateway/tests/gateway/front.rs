@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{CancellationHandle, Request, Streaming};
 
-use crate::in_time;
+use crate::await_with_timeout;
 
 pub const SHARDS: u64 = 4;
 
@@ -92,7 +92,7 @@ impl Front {
 
     /// Opens a raw session stream without the client library, so that the test sees every frame.
     pub async fn stream(&self, first: ClientFrame) -> (mpsc::Sender<ClientFrame>, Streaming<ServerFrame>) {
-        let (frames, stream, _) = stream_over(self.channel().await, first).await;
+        let (frames, stream, _) = open_session_stream_on_channel(self.channel().await, first).await;
         (frames, stream)
     }
 }
@@ -102,7 +102,7 @@ pub async fn channel_to(address: &str) -> Channel {
 }
 
 /// Like [`Front::stream`], but over the given channel. Also returns a handle that cancels the call.
-pub async fn stream_over(
+pub async fn open_session_stream_on_channel(
     channel: Channel,
     first: ClientFrame,
 ) -> (mpsc::Sender<ClientFrame>, Streaming<ServerFrame>, CancellationHandle) {
@@ -111,7 +111,7 @@ pub async fn stream_over(
     let mut request = signed_request(ReceiverStream::new(waiting));
     let cancel = request.cancellation_handle();
     let mut service = SessionServiceClient::new(channel);
-    (frames, in_time(service.connect(request)).await.unwrap().into_inner(), cancel)
+    (frames, await_with_timeout(service.connect(request)).await.unwrap().into_inner(), cancel)
 }
 
 /// Wraps a message in a request with a valid token.

@@ -7,16 +7,16 @@ use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::health_client::HealthClient;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
+use crate::await_with_timeout;
 use crate::front::Front;
-use crate::in_time;
 
 async fn watch(health: &mut HealthClient<Channel>, service: &str) -> Streaming<HealthCheckResponse> {
     let request = HealthCheckRequest { service: service.to_owned() };
-    in_time(health.watch(request)).await.unwrap().into_inner()
+    await_with_timeout(health.watch(request)).await.unwrap().into_inner()
 }
 
 async fn next(statuses: &mut Streaming<HealthCheckResponse>) -> ServingStatus {
-    in_time(statuses.message()).await.unwrap().expect("a status").status()
+    await_with_timeout(statuses.message()).await.unwrap().expect("a status").status()
 }
 
 #[tokio::test]

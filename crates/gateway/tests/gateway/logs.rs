@@ -11,11 +11,11 @@ use tokio_tungstenite::client_async;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tonic::{Code, Request, Status};
 
+use crate::await_with_timeout;
 use crate::front::{Front, token};
-use crate::in_time;
 use crate::scripted::ScriptedHost;
 use crate::subscriptions::welcome;
-use crate::websockets::{connect, named, next, say, with_token};
+use crate::websockets::{connect, hocuspocus_v4_token_message, named, next, say};
 
 /// Environment variable that passes the token to the child process whose log is checked.
 const SHOWN: &str = "CONCLAVE_TEST_TOKEN";
@@ -52,11 +52,11 @@ async fn show(token: &str) {
         let mut request = "ws://gateway/yjs/lab/a".into_client_request().unwrap();
         request.headers_mut().insert(name, value.parse().unwrap());
         let stream = TcpStream::connect(&front.address).await.unwrap();
-        let (in_header, _) = in_time(client_async(request, stream)).await.unwrap();
+        let (in_header, _) = await_with_timeout(client_async(request, stream)).await.unwrap();
         open.push((in_header, welcome(&mut host).await));
     }
     let mut in_message = connect(&front, "/hocuspocus/lab").await;
-    say(&mut in_message, &named("a", &with_token(token))).await;
+    say(&mut in_message, &named("a", &hocuspocus_v4_token_message(token))).await;
     next(&mut in_message).await;
     open.push((in_message, welcome(&mut host).await));
     let mut request = Request::new(GetRoomRequest { name: "rooms/lab".to_owned(), ..Default::default() });

@@ -7,8 +7,8 @@ use conclave_proto::v1::room_service_client::RoomServiceClient;
 use conclave_proto::v1::{ListRoomsRequest, ListRoomsResponse, Room};
 use tonic::Status;
 
+use crate::await_with_timeout;
 use crate::front::{Front, signed_request};
-use crate::in_time;
 use crate::scripted::ScriptedHost;
 
 #[tokio::test]
@@ -31,7 +31,7 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
             call.send(&ListRoomsResponse { rooms: vec![room], next_page_token: next.to_string() }).await;
             call.end(Status::ok("")).await;
         }
-        let page = in_time(listing).await.unwrap().unwrap().into_inner();
+        let page = await_with_timeout(listing).await.unwrap().unwrap().into_inner();
         let names: Vec<_> = page.rooms.into_iter().map(|room| room.name).collect();
         assert_eq!((names, page.next_page_token.as_str()), (vec![format!("rooms/{page_token}")], asked[1]));
     }

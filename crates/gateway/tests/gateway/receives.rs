@@ -5,8 +5,8 @@ use conclave_proto::status::reason_of;
 use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::{ErrorReason, ReceiveItemsRequest, ReceiveItemsResponse};
 
+use crate::await_with_timeout;
 use crate::front::{Front, signed_request};
-use crate::in_time;
 use crate::scripted::ScriptedHost;
 
 /// Calls ReceiveItems with a request id, drops the host's first response, and returns the client's result.
@@ -27,7 +27,7 @@ async fn receive_with_first_response_lost(take: bool) -> Result<u64, Option<Erro
         std::future::pending::<()>().await;
     };
     let received = tokio::select! {
-        received = in_time(received) => received.unwrap(),
+        received = await_with_timeout(received) => received.unwrap(),
         () = answering => unreachable!("it waits for ever"),
     };
     received.map(|response| response.into_inner().revision).map_err(|status| reason_of(&status))

@@ -3,8 +3,8 @@
 use conclave_gateway::GatewayOptions;
 use tonic_reflection::pb::{v1, v1alpha};
 
+use crate::await_with_timeout;
 use crate::front::Front;
-use crate::in_time;
 
 /// Lists the services with the given version of the reflection API.
 macro_rules! listed {
@@ -16,8 +16,8 @@ macro_rules! listed {
         let request = $version::ServerReflectionRequest { host: String::new(), message_request };
         let mut reflection = ServerReflectionClient::new($front.channel().await);
         let asked = reflection.server_reflection_info(tokio_stream::once(request));
-        let mut answers = in_time(asked).await.unwrap().into_inner();
-        match in_time(answers.message()).await.unwrap().unwrap().message_response {
+        let mut answers = await_with_timeout(asked).await.unwrap().into_inner();
+        match await_with_timeout(answers.message()).await.unwrap().unwrap().message_response {
             Some(MessageResponse::ListServicesResponse(list)) => {
                 list.service.into_iter().map(|service| service.name).collect::<Vec<_>>()
             }

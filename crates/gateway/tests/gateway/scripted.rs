@@ -18,7 +18,7 @@ use tonic::body::Body;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
-use crate::in_time;
+use crate::await_with_timeout;
 
 pub struct ScriptedHost {
     pub address: String,
@@ -65,7 +65,7 @@ impl ScriptedHost {
 
     /// Waits for the gateway's next call.
     pub async fn call(&mut self) -> Call {
-        in_time(self.calls.recv()).await.expect("the host serves")
+        await_with_timeout(self.calls.recv()).await.expect("the host serves")
     }
 
     /// True if no call is waiting to be read.
@@ -77,7 +77,7 @@ impl ScriptedHost {
 impl Call {
     /// Reads the gateway's next request message.
     pub async fn read<M: Message + Default>(&mut self) -> M {
-        in_time(async {
+        await_with_timeout(async {
             loop {
                 if let Some(length) = self.received.get(1..5) {
                     let length = u32::from_be_bytes(length.try_into().unwrap()) as usize;
@@ -99,19 +99,19 @@ impl Call {
     }
 
     pub async fn send_bytes(&mut self, bytes: Bytes) {
-        in_time(self.response.send(Ok(Frame::data(bytes)))).await.expect("the gateway reads");
+        await_with_timeout(self.response.send(Ok(Frame::data(bytes)))).await.expect("the gateway reads");
     }
 
     /// Ends the call with this status.
     pub async fn end(&mut self, status: Status) {
         let mut trailers = http::HeaderMap::new();
         status.add_header(&mut trailers).unwrap();
-        in_time(self.response.send(Ok(Frame::trailers(trailers)))).await.expect("the gateway reads");
+        await_with_timeout(self.response.send(Ok(Frame::trailers(trailers)))).await.expect("the gateway reads");
     }
 
     /// Aborts the call, as a crashed host would.
     pub async fn cut(&mut self) {
-        in_time(self.response.send(Err(Status::internal("cut")))).await.expect("the gateway reads");
+        await_with_timeout(self.response.send(Err(Status::internal("cut")))).await.expect("the gateway reads");
     }
 
     /// Ends the call with a not-leader error that names `leader`.
@@ -121,7 +121,7 @@ impl Call {
 
     /// Reads the request stream to its end. Returns true if it was closed cleanly, and false if it was reset.
     pub async fn ended(&mut self) -> bool {
-        in_time(async {
+        await_with_timeout(async {
             loop {
                 match self.request.frame().await {
                     Some(Ok(_)) => {}
@@ -135,7 +135,7 @@ impl Call {
 
     /// Waits until the gateway has dropped the call.
     pub async fn left(&mut self) {
-        in_time(self.response.closed()).await;
+        await_with_timeout(self.response.closed()).await;
     }
 }
 

@@ -20,8 +20,8 @@ use conclave_proto::v1::{
 use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
+use crate::await_with_timeout;
 use crate::front::{Front, signed_request};
-use crate::in_time;
 use crate::scripted::{Call, ScriptedHost, framed};
 
 struct Fixture {
@@ -46,7 +46,7 @@ impl Fixture {
 
     async fn follow(&self, after_revision: u64) -> Streaming<FollowMessagesResponse> {
         let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision };
-        in_time(self.messaging().await.follow_messages(signed_request(request))).await.unwrap().into_inner()
+        await_with_timeout(self.messaging().await.follow_messages(signed_request(request))).await.unwrap().into_inner()
     }
 }
 
@@ -63,11 +63,11 @@ fn live(revision: u64) -> FollowMessagesResponse {
 }
 
 async fn next<T>(stream: &mut Streaming<T>) -> T {
-    in_time(stream.message()).await.unwrap().expect("an element")
+    await_with_timeout(stream.message()).await.unwrap().expect("an element")
 }
 
 async fn end<T: std::fmt::Debug>(stream: &mut Streaming<T>) -> Status {
-    in_time(stream.message()).await.expect_err("a status")
+    await_with_timeout(stream.message()).await.expect_err("a status")
 }
 
 #[tokio::test]
@@ -104,7 +104,7 @@ async fn stream_resumes_on_the_next_leader_after_the_last_delivered_revision() {
     third.send(&live(12)).await;
     assert_eq!(next(&mut stream).await, live(12));
     third.end(Status::ok("")).await;
-    assert!(in_time(stream.message()).await.unwrap().is_none(), "a stream that ends well ends well");
+    assert!(await_with_timeout(stream.message()).await.unwrap().is_none(), "a stream that ends well ends well");
 }
 
 #[tokio::test]
@@ -127,7 +127,7 @@ async fn ephemeral_message_stream_is_reopened_with_the_original_request_after_fa
     let request = ReceiveEphemeralRequest { parent: "rooms/lab".to_owned(), participant_uid: "uid".to_owned() };
     let mut messaging = fixture.messaging().await;
     let listening = messaging.receive_ephemeral(signed_request(request.clone()));
-    let mut stream = in_time(listening).await.unwrap().into_inner();
+    let mut stream = await_with_timeout(listening).await.unwrap().into_inner();
     let body = Some(receive_ephemeral_response::Body::Live(Live::default()));
     let element = ReceiveEphemeralResponse { revision: 0, body };
     let [first_host, second_host, _] = &mut fixture.hosts;
@@ -162,7 +162,8 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
         ConsumeItemsResponse { revision: 0, body }
     };
     let mut queues = QueueServiceClient::new(fixture.front.channel().await);
-    let mut stream = in_time(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
+    let mut stream =
+        await_with_timeout(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
     let [first_host, second_host, third_host] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.path, "/conclave.v1.QueueService/ConsumeItems");
@@ -190,7 +191,7 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
     assert_eq!(next(&mut stream).await, live());
     third.end(ApiError::new(ErrorReason::Superseded, "a newer stream has begun").into()).await;
     assert_eq!(reason_of(&end(&mut stream).await), Some(ErrorReason::Superseded));
-    let _another = in_time(queues.consume_items(signed_request(request))).await.unwrap();
+    let _another = await_with_timeout(queues.consume_items(signed_request(request))).await.unwrap();
     assert_ne!(third_host.call().await.stream, first.stream, "another stream is another consumer");
 }
 
@@ -199,7 +200,8 @@ async fn consumed(fixture: &mut Fixture) -> (ConsumeItemsRequest, Streaming<Cons
     let (parent, consumer) = ("rooms/lab/queues/jobs".to_owned(), "worker".to_owned());
     let request = ConsumeItemsRequest { parent, consumer, window: 7, lease: None };
     let mut queues = QueueServiceClient::new(fixture.front.channel().await);
-    let mut stream = in_time(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
+    let mut stream =
+        await_with_timeout(queues.consume_items(signed_request(request.clone()))).await.unwrap().into_inner();
     let mut call = fixture.hosts[0].call().await;
     let live = consume_items_response::Body::Live(Live::default());
     let element = ConsumeItemsResponse { revision: 0, body: Some(live) };
@@ -233,7 +235,7 @@ async fn gateway_shutdown_does_not_report_queue_consumers_as_disconnected() {
     assert_eq!(reason_of(&end(&mut stream).await), Some(ErrorReason::Draining));
     call.left().await;
     drop(stream);
-    in_time(fixture.front.served).await.unwrap();
+    await_with_timeout(fixture.front.served).await.unwrap();
     assert!(fixture.hosts.iter().all(ScriptedHost::is_idle));
 }
 
@@ -242,7 +244,8 @@ async fn document_deleted_during_failover_is_not_recreated() {
     let mut fixture = Fixture::set().await;
     let request = OpenDocumentRequest { name: "rooms/lab/documents/notes".to_owned(), ..Default::default() };
     let mut documents = DocumentServiceClient::new(fixture.front.channel().await);
-    let mut stream = in_time(documents.open_document(signed_request(request.clone()))).await.unwrap().into_inner();
+    let mut stream =
+        await_with_timeout(documents.open_document(signed_request(request.clone()))).await.unwrap().into_inner();
     let [first_host, second_host, _] = &mut fixture.hosts;
     let mut first = first_host.call().await;
     assert_eq!(first.read::<OpenDocumentRequest>().await, request);
@@ -281,7 +284,7 @@ async fn invalid_stream_requests_are_rejected_by_the_gateway() {
     for (parent, reason) in [("", ErrorReason::NameInvalid), ("rooms/No Room", ErrorReason::NameInvalid)] {
         let request = FollowMessagesRequest { parent: parent.to_owned(), after_revision: 0 };
         let mut messaging = fixture.messaging().await;
-        let refused = in_time(messaging.follow_messages(signed_request(request))).await.unwrap_err();
+        let refused = await_with_timeout(messaging.follow_messages(signed_request(request))).await.unwrap_err();
         assert_eq!(reason_of(&refused), Some(reason), "{parent:?}");
     }
 }
@@ -366,14 +369,14 @@ async fn slow_client_applies_backpressure_only_to_its_own_stream() {
         for revision in 1..=ELEMENTS {
             assert_eq!(next(stream).await.revision, revision);
         }
-        assert!(in_time(stream.message()).await.unwrap().is_none());
+        assert!(await_with_timeout(stream.message()).await.unwrap().is_none());
     };
     read_all(&mut fast).await;
-    in_time(fast_sending).await.unwrap();
+    await_with_timeout(fast_sending).await.unwrap();
     let taken = slow_taken.load(Ordering::Relaxed);
     assert!(taken < WITHIN_REACH, "{taken} elements were taken from the host while nobody read");
     read_all(&mut slow).await;
-    in_time(slow_sending).await.unwrap();
+    await_with_timeout(slow_sending).await.unwrap();
 }
 
 #[tokio::test]
@@ -389,7 +392,7 @@ async fn stopping_gateway_ends_streams_with_a_retry_delay() {
     assert!(retry_after_of(&status).expect("a time") < Duration::from_secs(1));
     call.left().await;
     drop(stream);
-    in_time(fixture.front.served).await.unwrap();
+    await_with_timeout(fixture.front.served).await.unwrap();
 }
 
 #[tokio::test]
@@ -405,14 +408,14 @@ async fn server_streams_and_unary_calls_have_separate_concurrency_limits() {
     }
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
     let mut messaging = fixture.messaging().await;
-    let refused = in_time(messaging.follow_messages(signed_request(request.clone()))).await.unwrap_err();
+    let refused = await_with_timeout(messaging.follow_messages(signed_request(request.clone()))).await.unwrap_err();
     assert_eq!((refused.code(), reason_of(&refused)), (Code::ResourceExhausted, Some(ErrorReason::Overloaded)));
     let (stream, mut call) = open.pop().unwrap();
     drop(stream);
     call.left().await;
     // The closed stream counts against the gateway's stream limit for a moment longer, so retry until a new stream is
     // accepted.
-    let mut again = in_time(async {
+    let mut again = await_with_timeout(async {
         loop {
             match messaging.follow_messages(signed_request(request.clone())).await {
                 Ok(stream) => return stream.into_inner(),

@@ -68,7 +68,7 @@ impl Fixture {
     }
 
     /// Moves the leadership to host `number` and waits for the session to reattach.
-    async fn change_host(&mut self, number: usize) {
+    async fn fail_over_to_host(&mut self, number: usize) {
         let host = &mut self.hosts[number];
         self.call.follow(host).await;
         self.call = welcome(host).await;
@@ -154,7 +154,7 @@ async fn subscriptions_are_resent_before_unanswered_frames_after_failover() {
     let cut_short = framed(&events(2, 20));
     fixture.call.send_bytes(cut_short.slice(..cut_short.len() - 1)).await;
 
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("editor"))));
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(messages_subscription(8))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(document_subscription(4))));
@@ -173,7 +173,7 @@ async fn failover_resends_unanswered_subscribe_together_with_the_unsubscribe_tha
     fixture.ask(1, 1, Asked::Subscribe(messages_subscription(0))).await;
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
     fixture.ask(2, 1, Asked::Subscribe(document_subscription(0))).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(messages_subscription(0))));
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Unsubscribe(Unsubscribe {})));
     assert_eq!(fixture.read().await, asking(2, 1, Asked::Subscribe(document_subscription(0))));
@@ -182,7 +182,7 @@ async fn failover_resends_unanswered_subscribe_together_with_the_unsubscribe_tha
         fixture.say(ServerFrame { reply_to: sequence, subscription: 1, revision: 0, body }).await;
         fixture.say(events(1, revision)).await;
     }
-    fixture.change_host(2).await;
+    fixture.fail_over_to_host(2).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(6))));
 }
 
@@ -192,7 +192,7 @@ async fn subscription_that_the_client_resumed_is_resent_to_the_next_leader() {
     fixture.ask(0, 0, Asked::AttachParticipant(participant("guest"))).await;
     fixture.ask(0, 1, Asked::Subscribe(document_subscription(4))).await;
     fixture.say(live(1, 6)).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(6))));
 }
@@ -204,7 +204,7 @@ async fn subscription_survives_repeated_failovers() {
     for (change, host) in [1, 2, 0, 1].into_iter().enumerate() {
         let revision = 10 * (change as u64 + 1);
         fixture.say(events(1, revision)).await;
-        fixture.change_host(host).await;
+        fixture.fail_over_to_host(host).await;
         assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(document_subscription(revision))));
         fixture.say(live(1, revision)).await;
     }
@@ -223,14 +223,14 @@ async fn flow_control_credit_of_a_subscription_survives_repeated_failovers() {
     fixture.ask(0, 3, credit(9)).await;
     fixture.ask(0, 0, credit(9)).await;
     fixture.say(events(1, 8)).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 7))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, 5))));
     // Grant more flow-control credit before the new host has sent anything for these subscriptions. The gateway must
     // pass this credit on after a second failover.
     fixture.ask(0, 1, credit(3)).await;
     fixture.ask(0, 2, credit(u32::MAX)).await;
-    fixture.change_host(2).await;
+    fixture.fail_over_to_host(2).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 10))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, u32::MAX))));
     // Unsubscribe and subscribe again under the same number. The next host must be sent only the flow-control credit
@@ -238,7 +238,7 @@ async fn flow_control_credit_of_a_subscription_survives_repeated_failovers() {
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
     fixture.subscribe(3, 1, queue_subscription(0, 0)).await;
     fixture.ask(0, 1, credit(1)).await;
-    fixture.change_host(0).await;
+    fixture.fail_over_to_host(0).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(0, 1))));
 }
 
@@ -248,12 +248,12 @@ async fn failover_resends_unanswered_subscribe_and_then_its_flow_control_credit(
     fixture.ask(1, 1, Asked::Subscribe(queue_subscription(0, 0))).await;
     fixture.ask(0, 1, credit(5)).await;
     fixture.ask(0, 1, credit(2)).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(1, 1, Asked::Subscribe(queue_subscription(0, 0))));
     assert_eq!(fixture.read().await, asking(0, 1, credit(7)));
     let body = Some(Said::Subscribed(Subscribed {}));
     fixture.say(ServerFrame { reply_to: 1, subscription: 1, revision: 0, body }).await;
-    fixture.change_host(2).await;
+    fixture.fail_over_to_host(2).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(0, 7))));
     fixture.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 2, "and no credit twice");
@@ -271,14 +271,14 @@ async fn ended_or_failed_subscriptions_are_not_restored_after_failover() {
     // The first subscription's document is deleted.
     fixture.say(failed(0, 1, ErrorReason::DocumentNotFound)).await;
     fixture.ask(5, 0, Asked::DetachParticipant(DetachParticipantRequest::default())).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(messages_subscription(0))));
     assert_eq!(fixture.read().await.sequence, 5, "the reply to it did not come");
     let detached = Some(Said::DetachParticipant(DetachParticipantResponse {}));
     fixture.say(ServerFrame { reply_to: 5, body: detached, ..Default::default() }).await;
     // The new host rejects the second subscription.
     fixture.say(failed(0, 2, ErrorReason::CursorAhead)).await;
-    fixture.change_host(2).await;
+    fixture.fail_over_to_host(2).await;
     fixture.frames.send(asking(6, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 6);
 }
@@ -288,10 +288,10 @@ async fn error_when_participant_rejoins_after_failover_reaches_client_and_is_not
     let mut fixture = Fixture::set().await;
     let attached = Said::AttachParticipant(Box::default());
     fixture.exchange(1, 0, Asked::AttachParticipant(participant("guest")), attached).await;
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 0, Asked::AttachParticipant(participant("guest"))));
     fixture.say(failed(0, 0, ErrorReason::ParticipantNameHeld)).await;
-    fixture.change_host(2).await;
+    fixture.fail_over_to_host(2).await;
     fixture.frames.send(asking(2, 0, Asked::SendItems(send("next")))).await.unwrap();
     assert_eq!(fixture.read().await.sequence, 2);
 }
@@ -310,7 +310,7 @@ async fn subscription_over_the_gateways_size_limit_ends_with_an_error_on_failove
         fixture.subscribe(number, number, large(number)).await;
         fixture.say(events(number, 7)).await;
     }
-    fixture.change_host(1).await;
+    fixture.fail_over_to_host(1).await;
     let resumed = fixture.read().await;
     let expected = Subscribe { after_revision: 7, create: Some(false), ..large(1) };
     assert!(resumed == asking(0, 1, Asked::Subscribe(expected)), "the first had room");

@@ -17,7 +17,7 @@ use crate::front::{Front, signed, token};
 use crate::scripted::{Call, ScriptedHost};
 use crate::subscriptions::welcome;
 use crate::websockets::{self, Editor, STEP_1, closed, connect, named, open, say};
-use crate::{end, hello, in_time, next};
+use crate::{await_with_timeout, end, hello, next};
 
 /// Returns a token that expires in two to three seconds. Its lifetime is twelve seconds, but `signed` backdates it by
 /// ten, and the expiry is rounded up to a whole second.
@@ -39,7 +39,7 @@ fn token_of_another_participant() -> String {
     mint(&key, &spec, Timestamp(now.as_millis() as u64))
 }
 
-fn with_token<T>(token: &str, message: T) -> Request<T> {
+fn request_with_bearer_token<T>(token: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("authorization", format!("Bearer {token}").parse().unwrap());
     request
@@ -57,7 +57,8 @@ async fn token_expiry_ends_a_session_and_returns_a_resume_token() {
     let (mut host, front) = fixture().await;
     let frames = tokio_stream::once(hello()).chain(tokio_stream::pending());
     let mut service = SessionServiceClient::new(front.channel().await);
-    let mut stream = in_time(service.connect(with_token(&short(), frames))).await.unwrap().into_inner();
+    let mut stream =
+        await_with_timeout(service.connect(request_with_bearer_token(&short(), frames))).await.unwrap().into_inner();
     let _call = welcome(&mut host).await;
     next(&mut stream).await;
     let status = end(&mut stream).await;
@@ -70,9 +71,12 @@ async fn server_stream_ends_when_its_token_expires() {
     let (mut host, front) = fixture().await;
     let request = FollowMessagesRequest { parent: "rooms/lab".to_owned(), after_revision: 0 };
     let mut service = MessagingServiceClient::new(front.channel().await);
-    let mut stream = in_time(service.follow_messages(with_token(&short(), request))).await.unwrap().into_inner();
+    let mut stream = await_with_timeout(service.follow_messages(request_with_bearer_token(&short(), request)))
+        .await
+        .unwrap()
+        .into_inner();
     let _call = host.call().await;
-    let status = in_time(stream.message()).await.expect_err("a status");
+    let status = await_with_timeout(stream.message()).await.expect_err("a status");
     assert_eq!(reason_of(&status), Some(ErrorReason::TokenExpired));
 }
 
@@ -87,7 +91,7 @@ async fn editor_socket_is_closed_when_its_token_expires() {
 /// Opens the document `a` over Hocuspocus with this token.
 async fn open_hocuspocus_document(host: &mut ScriptedHost, front: &Front, token: &str) -> (Editor, Call) {
     let mut editor = connect(front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &websockets::with_token(token))).await;
+    say(&mut editor, &named("a", &websockets::hocuspocus_v4_token_message(token))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
     let call = accept_session_and_wait_for_subscribe(host).await;
     (editor, call)
@@ -117,7 +121,7 @@ async fn hocuspocus_socket_is_closed_with_4401_when_its_token_expires() {
 async fn old_hocuspocus_client_gets_a_close_code_that_makes_it_reconnect_when_its_token_expires() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &websockets::unversioned_token_message(&short()))).await;
+    say(&mut editor, &named("a", &websockets::hocuspocus_v2_token_message(&short()))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
     let _call = accept_session_and_wait_for_subscribe(&mut host).await;
     assert_eq!(closed(&mut editor).await, 4205);
@@ -130,7 +134,7 @@ async fn a_newer_token_keeps_a_document_open() {
     let mut ends_later = connect(&front, &format!("/yjs/lab/notes/a?token={}", longer())).await;
     let _other_call = open(&mut host, &mut ends_later).await;
     for token in [&token(), "nonsense", &short()] {
-        say(&mut editor, &named("a", &websockets::with_token(token))).await;
+        say(&mut editor, &named("a", &websockets::hocuspocus_v4_token_message(token))).await;
     }
     assert_eq!(closed(&mut ends_later).await, 4401);
     say(&mut editor, &named("a", &[5, 2, b'h', b'i'])).await;
@@ -142,7 +146,7 @@ async fn a_newer_token_keeps_a_document_open() {
 async fn renewed_token_with_different_claims_closes_the_socket() {
     let (mut host, front) = fixture().await;
     let (mut editor, _call) = open_hocuspocus_document(&mut host, &front, &token()).await;
-    say(&mut editor, &named("a", &websockets::with_token(&token_of_another_participant()))).await;
+    say(&mut editor, &named("a", &websockets::hocuspocus_v4_token_message(&token_of_another_participant()))).await;
     assert_eq!(closed(&mut editor).await, 4401);
 }
 
@@ -150,8 +154,8 @@ async fn renewed_token_with_different_claims_closes_the_socket() {
 async fn valid_token_after_a_rejected_token_opens_the_document() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &websockets::with_token("nonsense"))).await;
+    say(&mut editor, &named("a", &websockets::hocuspocus_v4_token_message("nonsense"))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
-    say(&mut editor, &named("a", &websockets::with_token(&token()))).await;
+    say(&mut editor, &named("a", &websockets::hocuspocus_v4_token_message(&token()))).await;
     accept_session_and_wait_for_subscribe(&mut host).await;
 }

@@ -8,8 +8,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tonic::Status;
 
+use crate::await_with_timeout;
 use crate::front::{Front, token};
-use crate::in_time;
 use crate::scripted::{ScriptedHost, framed};
 
 const TRAILERS: u8 = 0x80;
@@ -20,7 +20,7 @@ async fn exchange(front: &Front, head: &str, body: &[u8]) -> (String, Vec<u8>) {
     let head = format!("{head}host: gateway\r\nconnection: close\r\ncontent-length: {}\r\n\r\n", body.len());
     stream.write_all(&[head.as_bytes(), body].concat()).await.unwrap();
     let mut response = Vec::new();
-    in_time(stream.read_to_end(&mut response)).await.unwrap();
+    await_with_timeout(stream.read_to_end(&mut response)).await.unwrap();
     let end = response.windows(4).position(|window| window == b"\r\n\r\n").expect("a head");
     (String::from_utf8(response[..end].to_vec()).unwrap().to_lowercase(), response[end + 4..].to_vec())
 }

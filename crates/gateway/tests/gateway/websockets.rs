@@ -18,8 +18,8 @@ use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::Status;
 
+use crate::await_with_timeout;
 use crate::front::{Front, signed, token};
-use crate::in_time;
 use crate::scripted::{Call, ScriptedHost};
 use crate::subscriptions::welcome;
 
@@ -32,7 +32,8 @@ const TYPED: [u8; 14] = [0, 2, 11, 1, 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0];
 
 pub async fn connect(front: &Front, path: &str) -> Editor {
     let stream = TcpStream::connect(&front.address).await.unwrap();
-    let (editor, _) = in_time(tokio_tungstenite::client_async(format!("ws://gateway{path}"), stream)).await.unwrap();
+    let (editor, _) =
+        await_with_timeout(tokio_tungstenite::client_async(format!("ws://gateway{path}"), stream)).await.unwrap();
     editor
 }
 
@@ -43,7 +44,7 @@ pub async fn say(editor: &mut Editor, bytes: &[u8]) {
 /// Reads the next y-protocols message.
 pub async fn next(editor: &mut Editor) -> Bytes {
     loop {
-        match in_time(editor.next()).await.expect("it stays open").unwrap() {
+        match await_with_timeout(editor.next()).await.expect("it stays open").unwrap() {
             Message::Binary(bytes) => return bytes,
             Message::Ping(_) => {}
             other => panic!("{other:?}"),
@@ -54,7 +55,7 @@ pub async fn next(editor: &mut Editor) -> Bytes {
 /// Waits for the socket to close and returns the close code.
 pub async fn closed(mut editor: impl Stream<Item = Result<Message, Error>> + Unpin) -> u16 {
     loop {
-        match in_time(editor.next()).await.expect("it is said why").unwrap() {
+        match await_with_timeout(editor.next()).await.expect("it is said why").unwrap() {
             Message::Close(frame) => return frame.expect("a code").code.into(),
             Message::Binary(_) | Message::Ping(_) => {}
             other => panic!("{other:?}"),
@@ -113,7 +114,7 @@ async fn edit_is_pushed_to_the_host_and_a_rejection_reaches_the_editor() {
     let denied = next(&mut editor).await;
     assert_eq!(denied[..2], [2, 0], "y-protocols' word for no");
     editor.close(None).await.unwrap();
-    assert!(in_time(editor.next()).await.is_some_and(|answer| answer.is_ok_and(|answer| answer.is_close())));
+    assert!(await_with_timeout(editor.next()).await.is_some_and(|answer| answer.is_ok_and(|answer| answer.is_close())));
     assert!(call.ended().await, "the session is left in order");
 }
 
@@ -208,12 +209,12 @@ async fn large_messages_are_accepted_only_after_a_valid_token() {
     const LARGE: usize = 129 << 10;
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &with_token("nonsense"))).await;
+    say(&mut editor, &named("a", &hocuspocus_v4_token_message("nonsense"))).await;
     say(&mut editor, &vec![0; LARGE]).await;
     assert_eq!(closed(&mut editor).await, 4413);
     let mut editor = connect(&front, "/hocuspocus/lab").await;
     let stateless = [&[5, 0x80, 0x80, 8][..], &[b'x'; 1 << 17]].concat();
-    for message in [with_token(&token()), stateless] {
+    for message in [hocuspocus_v4_token_message(&token()), stateless] {
         editor.feed(Message::binary(named("a", &message))).await.unwrap();
     }
     editor.flush().await.unwrap();
@@ -274,21 +275,21 @@ pub fn named(name: &str, rest: &[u8]) -> Vec<u8> {
 }
 
 /// Builds a token message as versions 2 and 3 of the Hocuspocus client library send it.
-pub fn unversioned_token_message(token: &str) -> Vec<u8> {
+pub fn hocuspocus_v2_token_message(token: &str) -> Vec<u8> {
     let length = [(token.len() & 0x7f) as u8 | 0x80, (token.len() >> 7) as u8];
     [&[2, 0], &length[..], token.as_bytes()].concat()
 }
 
 /// Builds a token message as version 4 of the Hocuspocus client library sends it, with the library's version at the
 /// end.
-pub fn with_token(token: &str) -> Vec<u8> {
-    [&unversioned_token_message(token)[..], &[5], b"4.8.0"].concat()
+pub fn hocuspocus_v4_token_message(token: &str) -> Vec<u8> {
+    [&hocuspocus_v2_token_message(token)[..], &[5], b"4.8.0"].concat()
 }
 
 #[tokio::test]
 async fn old_hocuspocus_clients_get_a_permission_denied_message_instead_of_a_close_message() {
     let (mut host, front) = fixture().await;
-    for (token, kind) in [(unversioned_token_message(&token()), 2), (with_token(&token()), 7)] {
+    for (token, kind) in [(hocuspocus_v2_token_message(&token()), 2), (hocuspocus_v4_token_message(&token()), 7)] {
         let mut editor = connect(&front, "/hocuspocus/lab").await;
         say(&mut editor, &named("a", &token)).await;
         let scope = [&[2, 2, 10], &b"read-write"[..]].concat();
@@ -304,7 +305,7 @@ async fn old_hocuspocus_clients_get_a_permission_denied_message_instead_of_a_clo
 async fn reopened_document_resubscribes_with_its_new_state_vector() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    let token = unversioned_token_message(&token());
+    let token = hocuspocus_v2_token_message(&token());
     let mut calls = Vec::new();
     for step_1 in [&[0, 0, 1, 0][..], &[0, 0, 3, 1, 7, 9]] {
         say(&mut editor, &named("a", &token)).await;
@@ -325,7 +326,7 @@ async fn hocuspocus_editor_receives_updates_while_the_host_answers_none_of_its_p
     const UPDATES: usize = 20_000;
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("a", &with_token(&token()))).await;
+    say(&mut editor, &named("a", &hocuspocus_v4_token_message(&token()))).await;
     say(&mut editor, &named("a", &STEP_1)).await;
     let mut call = welcome(&mut host).await;
     let _listening: ClientFrame = call.read().await;
@@ -352,7 +353,7 @@ async fn hocuspocus_editor_receives_updates_while_the_host_answers_none_of_its_p
     }
     let mut heard = 0;
     while heard < 200 {
-        let message = in_time(reading.next()).await.expect("it stays open").unwrap();
+        let message = await_with_timeout(reading.next()).await.expect("it stays open").unwrap();
         heard += usize::from(message == Message::Binary(named("a", &[0, 2, 1, 7]).into()));
     }
     typing.abort();
@@ -362,11 +363,11 @@ async fn hocuspocus_editor_receives_updates_while_the_host_answers_none_of_its_p
 async fn hocuspocus_documents_on_one_socket_are_authorized_independently() {
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;
-    say(&mut editor, &named("notes/a", &with_token(&token()))).await;
+    say(&mut editor, &named("notes/a", &hocuspocus_v4_token_message(&token()))).await;
     let scope = [&[2, 2, 10], &b"read-write"[..]].concat();
     assert_eq!(next(&mut editor).await[..], named("notes/a", &scope));
     let bad = format!("{}x", token());
-    say(&mut editor, &named("notes/b", &with_token(&bad))).await;
+    say(&mut editor, &named("notes/b", &hocuspocus_v4_token_message(&bad))).await;
     let denied = next(&mut editor).await;
     assert_eq!(denied[..10], named("notes/b", &[2, 1]), "and the other goes on");
     let mut call = welcome(&mut host).await;

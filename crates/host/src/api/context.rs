@@ -40,7 +40,7 @@ impl Context {
     /// Looks up a room. Fails if the claims do not grant access to the room, or if another host leads the room's shard.
     pub async fn locate(serving: &Serving, claims: Arc<Claims>, room_name: RoomName) -> Result<Context, Fault> {
         scope::check_room_access(&claims, &room_name)?;
-        trace::record_room(&tracing::Span::current(), room_name.as_str());
+        trace::record_room_on_span(&tracing::Span::current(), room_name.as_str());
         let (shard, slot) = serving.shard_of(&claims, &room_name)?;
         let leading = shard.leading()?;
         let room = shard.find_room(slot, &claims.project, &room_name).await?;
@@ -56,7 +56,7 @@ impl Context {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
     }
 
-    pub fn on_leader(&self) -> RoomOnLeader<'_> {
+    pub fn room_on_leader(&self) -> RoomOnLeader<'_> {
         RoomOnLeader { shard: &self.shard, leading: &self.leading, room: self.room, room_name: &self.room_name }
     }
 

@@ -57,7 +57,8 @@ impl Handler for v1::EditTextRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         let change = edits::text_change(self.root, self.edits)?;
-        admit_change::<Self>(ctx, path, self.create, change, |revision| v1::EditTextResponse { revision }).await
+        prepare_server_side_edit::<Self>(ctx, path, self.create, change, |revision| v1::EditTextResponse { revision })
+            .await
     }
 }
 
@@ -65,14 +66,17 @@ impl Handler for v1::PatchDocumentRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        let change = edits::patch_change(&self.patch)?;
-        admit_change::<Self>(ctx, path, self.create, change, |revision| v1::PatchDocumentResponse { revision }).await
+        let change = edits::parse_json_patch(&self.patch)?;
+        prepare_server_side_edit::<Self>(ctx, path, self.create, change, |revision| v1::PatchDocumentResponse {
+            revision,
+        })
+        .await
     }
 }
 
 /// Validates a document edit from a client that has no CRDT library, and builds its operation. `response` receives the
 /// revision after the edit.
-async fn admit_change<R: Handler>(
+async fn prepare_server_side_edit<R: Handler>(
     ctx: &Context,
     path: DocumentPath,
     create: Option<bool>,
@@ -105,7 +109,7 @@ impl Handler for v1::CreateDocumentVersionRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        write(versions::admit_create_version(&ctx.shard, ctx.room, path, self)?, |_, outcome| match outcome {
+        write(versions::build_create_version_operation(&ctx.shard, ctx.room, path, self)?, |_, outcome| match outcome {
             Outcome::VersionCreated { revision } => Ok(v1::CreateDocumentVersionResponse { version: revision.0 }),
             other => Err(Self::fault(other)),
         })
@@ -124,7 +128,7 @@ impl Handler for v1::DeleteDocumentVersionRequest {
     type Target = DocumentPath;
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
-        write(versions::admit_delete_version(ctx.room, path, self.version)?, |_, outcome| match outcome {
+        write(versions::build_delete_version_operation(ctx.room, path, self.version)?, |_, outcome| match outcome {
             Outcome::VersionDeleted { revision } => Ok(v1::DeleteDocumentVersionResponse { revision: revision.0 }),
             other => Err(Self::fault(other)),
         })

@@ -13,7 +13,7 @@ use super::target::Target;
 use crate::events::feed::Subject;
 use crate::events::hub::Listener;
 use crate::faults::{self, Fault};
-use crate::presence::LeaseGuard;
+use crate::presence::LeaseKeepAliveGuard;
 use crate::scope;
 
 /// Handler of an API method that has a single response. The method's request type implements this trait. The same
@@ -72,7 +72,7 @@ pub struct Opening {
     pub after: Revision,
     pub listener: Listener,
     /// Guard that keeps a participant's lease from expiring while the stream is open.
-    pub held: Option<LeaseGuard>,
+    pub held: Option<LeaseKeepAliveGuard>,
 }
 
 impl Opening {
@@ -99,7 +99,7 @@ where
 
 /// Returns the room and the resource that a request names.
 pub fn resolve<T: Target, R: Call>(claims: &Claims, request: &R) -> Result<(RoomName, T), Fault> {
-    scope::check_before_lookup(claims, R::METHOD.scope)?;
+    scope::check_room_scopes_before_room_lookup(claims, R::METHOD.scope)?;
     T::parse(request.resource())
 }
 

@@ -11,7 +11,7 @@ use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read,
 use super::target::{Room, Target};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
-use crate::queues::consume::{ClientStream, default_consumer_name};
+use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
 use crate::queues::{admission, reads, receive};
 use crate::{fields, scope};
 
@@ -126,7 +126,7 @@ impl StreamHandler for v1::ConsumeItemsRequest {
 
     fn admit(self, ctx: &Context, queue: QueueName, stream: String) -> Result<Opening, Fault> {
         let unnamed = || default_consumer_name(&ctx.claims.participant, &stream);
-        let client_stream = ClientStream { name: stream.clone(), is_resumed: false };
+        let client_stream = ClientStreamIdentity { name: stream.clone(), is_resumed: false };
         let consume = admission::consume(queue, true, &self.consumer, self.window, self.lease, unnamed, client_stream)?;
         Ok(Opening::of(Subject::Deliveries(consume), 0))
     }
@@ -137,9 +137,10 @@ impl Handler for v1::AckDeliveriesRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         write(admission::ack_deliveries(ctx.room, queue, self)?, |_, outcome| match outcome {
-            Outcome::Settled { results, revision } => {
-                Ok(v1::AckDeliveriesResponse { results: results::delivery_results(results), revision: revision.0 })
-            }
+            Outcome::Settled { results, revision } => Ok(v1::AckDeliveriesResponse {
+                results: results::delivery_results_to_api(results),
+                revision: revision.0,
+            }),
             other => Err(Self::fault(other)),
         })
     }
@@ -150,9 +151,10 @@ impl Handler for v1::NackDeliveriesRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         write(admission::nack_deliveries(ctx.room, queue, self)?, |_, outcome| match outcome {
-            Outcome::Settled { results, revision } => {
-                Ok(v1::NackDeliveriesResponse { results: results::delivery_results(results), revision: revision.0 })
-            }
+            Outcome::Settled { results, revision } => Ok(v1::NackDeliveriesResponse {
+                results: results::delivery_results_to_api(results),
+                revision: revision.0,
+            }),
             other => Err(Self::fault(other)),
         })
     }
@@ -163,9 +165,10 @@ impl Handler for v1::ExtendLeasesRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         write(admission::extend_leases(ctx.room, queue, self)?, |_, outcome| match outcome {
-            Outcome::Settled { results, revision } => {
-                Ok(v1::ExtendLeasesResponse { results: results::delivery_results(results), revision: revision.0 })
-            }
+            Outcome::Settled { results, revision } => Ok(v1::ExtendLeasesResponse {
+                results: results::delivery_results_to_api(results),
+                revision: revision.0,
+            }),
             other => Err(Self::fault(other)),
         })
     }
@@ -177,7 +180,7 @@ impl Handler for v1::CancelItemsRequest {
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         write(admission::cancel_items(ctx.room, queue, self)?, |_, outcome| match outcome {
             Outcome::ItemsCancelled { results, revision } => {
-                Ok(v1::CancelItemsResponse { results: results::cancel_results(results), revision: revision.0 })
+                Ok(v1::CancelItemsResponse { results: results::cancel_results_to_api(results), revision: revision.0 })
             }
             other => Err(Self::fault(other)),
         })

@@ -192,7 +192,7 @@ impl Session {
                     Ok(answers) => self.answer(answers).await?,
                     Err(unproposed) => return Err(self.ctx.shard.unproposed(unproposed).into()),
                 },
-                Some((sequence, result)) = self.receives.next() => self.answer_receive(sequence, result).await?,
+                Some((sequence, result)) = self.receives.next() => self.reply_to_receive_items(sequence, result).await?,
                 Some(opened) = self.reopening.next() => self.reopened(opened).await?,
                 next = inbound.next(), if readable => match next {
                     Some(Ok(first)) => self.handle_available_frames(first, inbound).await?,
@@ -236,12 +236,12 @@ impl Session {
             };
         };
         if frame.sequence == 0 {
-            return self.handle_frame_without_sequence(frame.subscription, body).await;
+            return self.handle_frame_without_sequence_number(frame.subscription, body).await;
         }
         let sequence = Sequence(frame.sequence);
         self.window.number(sequence)?;
         let admitted = match body {
-            ReceivedBody::SendWithoutOptions(send) => self.admit_send_without_options(send),
+            ReceivedBody::SendWithoutOptions(send) => self.validate_send_of_items_without_options(send),
             ReceivedBody::Asked(body) => match *body {
                 Asked::Subscribe(request) => return self.subscribe(sequence, frame.subscription, request).await,
                 body => self.admit(sequence, body).await,
@@ -261,7 +261,7 @@ impl Session {
                 // Propose the writes of earlier frames first, so that this request can receive items that the session
                 // has just sent.
                 self.queue_batched_commands().await?;
-                self.receives.push(self.run_receive(sequence, receive));
+                self.receives.push(self.receive_items_with_read_barrier(sequence, receive));
             }
             Ok(Admitted::Done(body)) => self.known(sequence, Ok(body)).await?,
             // Report the unknown outcome in an ordinary reply that contains an error status. Passing the error as `Err`
@@ -288,7 +288,7 @@ impl Session {
         }
     }
 
-    async fn handle_frame_without_sequence(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
+    async fn handle_frame_without_sequence_number(&mut self, subscription: u64, body: ReceivedBody) -> Result<(), End> {
         let unnumbered = || Fault::field_invalid("sequence", "must be set on a frame that wants a reply");
         let ReceivedBody::Asked(body) = body else { return Err(unnumbered().into()) };
         match *body {
@@ -325,7 +325,7 @@ impl Session {
 
     fn open_feed(&self, reserved: Reserved, subject: Subject, after: Revision) -> OpeningFuture {
         let (wake, turns) = (self.subscriptions.wake.clone(), self.subscriptions.turns.clone());
-        let opening = feed::open_with_permits(
+        let opening = feed::open_with_shared_document_permits(
             self.ctx.feed_context(Listener::Session(self.at.session)),
             subject,
             after,
@@ -365,7 +365,7 @@ impl Session {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        let pause = self.ctx.leading.proposer.pause_after(std::mem::take(&mut self.gathered_bytes));
+        let pause = self.ctx.leading.proposer.session_pause_after_write(std::mem::take(&mut self.gathered_bytes));
         if !pause.is_zero() {
             self.paused_until = Some(Instant::now() + pause);
         }
@@ -403,7 +403,7 @@ impl Session {
         Ok(())
     }
 
-    async fn answer_receive(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
+    async fn reply_to_receive_items(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         if let Ok(body) = &result {
             self.send_events_upto(revision_of(body)).await?;
         }
@@ -439,7 +439,7 @@ impl Session {
         Ok(())
     }
 
-    fn run_receive(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
+    fn receive_items_with_read_barrier(&self, sequence: Sequence, receive: ReadFuture) -> ReceiveFuture {
         let shard = self.ctx.shard.clone();
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {

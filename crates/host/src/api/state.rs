@@ -21,7 +21,7 @@ async fn entry_write(
     condition: Option<v1::EntryCondition>,
     return_previous: bool,
 ) -> Result<EntryWrite, Fault> {
-    let condition = requests::condition(ctx.on_leader(), &ctx.claims, condition).await?;
+    let condition = requests::condition(ctx.room_on_leader(), &ctx.claims, condition).await?;
     Ok(EntryWrite {
         room: ctx.room,
         key: key.clone(),
@@ -31,7 +31,7 @@ async fn entry_write(
     })
 }
 
-fn previous_entry(key: &EntryKey, previous: Option<Box<Entry>>) -> Option<v1::Entry> {
+fn previous_entry_to_proto(key: &EntryKey, previous: Option<Box<Entry>>) -> Option<v1::Entry> {
     previous.map(|previous| entries::entry(key, *previous))
 }
 
@@ -40,13 +40,13 @@ impl Handler for v1::PutEntryRequest {
 
     async fn admit(self, ctx: &Context, key: EntryKey) -> Admission<Self> {
         let v1::PutEntryRequest { value, headers, ttl, condition, return_previous, .. } = self;
-        requests::check_content(&value, &headers)?;
+        requests::check_entry_value_and_headers(&value, &headers)?;
         let ttl_ms = requests::ttl_ms(ttl)?;
         let operation =
             PutEntry { write: entry_write(ctx, &key, condition, return_previous).await?, value, headers, ttl_ms };
         write(operation, move |_, outcome| match outcome {
             Outcome::EntryPut { revision, previous } => {
-                Ok(v1::PutEntryResponse { revision: revision.0, previous: previous_entry(&key, previous) })
+                Ok(v1::PutEntryResponse { revision: revision.0, previous: previous_entry_to_proto(&key, previous) })
             }
             other => Err(Self::fault(other)),
         })
@@ -61,9 +61,11 @@ impl Handler for v1::AddToEntryRequest {
         let ttl_ms = requests::ttl_ms(ttl)?;
         let operation = AddToEntry { write: entry_write(ctx, &key, condition, return_previous).await?, delta, ttl_ms };
         write(operation, move |_, outcome| match outcome {
-            Outcome::EntryAdded { revision, sum, previous } => {
-                Ok(v1::AddToEntryResponse { revision: revision.0, previous: previous_entry(&key, previous), sum })
-            }
+            Outcome::EntryAdded { revision, sum, previous } => Ok(v1::AddToEntryResponse {
+                revision: revision.0,
+                previous: previous_entry_to_proto(&key, previous),
+                sum,
+            }),
             other => Err(Self::fault(other)),
         })
     }
@@ -75,9 +77,11 @@ impl Handler for v1::DeleteEntryRequest {
     async fn admit(self, ctx: &Context, key: EntryKey) -> Admission<Self> {
         let operation = DeleteEntry { write: entry_write(ctx, &key, self.condition, self.return_previous).await? };
         write(operation, move |_, outcome| match outcome {
-            Outcome::EntryDeleted { revision, deleted, previous } => {
-                Ok(v1::DeleteEntryResponse { revision: revision.0, previous: previous_entry(&key, previous), deleted })
-            }
+            Outcome::EntryDeleted { revision, deleted, previous } => Ok(v1::DeleteEntryResponse {
+                revision: revision.0,
+                previous: previous_entry_to_proto(&key, previous),
+                deleted,
+            }),
             other => Err(Self::fault(other)),
         })
     }
@@ -90,7 +94,7 @@ impl Handler for v1::GetEntryRequest {
         if self.for_update {
             scope::check_may_write_entry(&ctx.claims, &key)?;
         }
-        read(ctx, |ctx| async move { reads::get_entry(ctx.on_leader(), &key, self).await })
+        read(ctx, |ctx| async move { reads::get_entry(ctx.room_on_leader(), &key, self).await })
     }
 }
 
@@ -100,7 +104,7 @@ impl Handler for v1::ListEntriesRequest {
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         let prefix = self.prefix.parse()?;
         scope::check_may_read_prefix(&ctx.claims, &prefix, "prefix")?;
-        read(ctx, |ctx| async move { reads::list_entries(ctx.on_leader(), prefix, self).await })
+        read(ctx, |ctx| async move { reads::list_entries(ctx.room_on_leader(), prefix, self).await })
     }
 }
 
@@ -109,8 +113,8 @@ impl Handler for v1::ListEntryChangesRequest {
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         let selector = requests::selector(&self.prefix, &self.key)?;
-        scope::check_may_read_selected(&ctx.claims, &selector)?;
-        read(ctx, |ctx| async move { reads::list_changes(ctx.on_leader(), selector, self).await })
+        scope::check_may_read_key_or_prefix(&ctx.claims, &selector)?;
+        read(ctx, |ctx| async move { reads::list_changes(ctx.room_on_leader(), selector, self).await })
     }
 }
 
@@ -130,7 +134,7 @@ impl Handler for v1::RequestProgressRequest {
         scope::check_may_read_any_entry(&ctx.claims)?;
         read(ctx, |ctx| async move {
             Ok(v1::RequestProgressResponse {
-                revision: feed::publish_progress(&ctx.feed_context(Listener::Anonymous)).await?.0,
+                revision: feed::publish_progress_event(&ctx.feed_context(Listener::Anonymous)).await?.0,
             })
         })
     }
@@ -141,7 +145,7 @@ impl Handler for v1::DescribeStateRequest {
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
         scope::check_may_read_any_entry(&ctx.claims)?;
-        read(ctx, |ctx| async move { reads::describe(ctx.on_leader(), self).await })
+        read(ctx, |ctx| async move { reads::describe(ctx.room_on_leader(), self).await })
     }
 }
 

@@ -59,7 +59,7 @@ impl Documents {
         let mut verdict = admitted.lock().check_update(&clocks, bytes, &stored).map_err(broken)?;
         if verdict != Verdict::Propose {
             shard.read_barrier().await?;
-            verdict = refresh_and_recheck(&admitted, &clocks, bytes, &stored).map_err(broken)?;
+            verdict = reload_state_vector_and_recheck_update(&admitted, &clocks, bytes, &stored).map_err(broken)?;
         }
         match verdict {
             Verdict::Propose => {}
@@ -80,7 +80,7 @@ impl Documents {
     }
 }
 
-fn refresh_and_recheck(
+fn reload_state_vector_and_recheck_update(
     admitted: &Mutex<Admitted>,
     clocks: &UpdateClocks,
     bytes: u64,

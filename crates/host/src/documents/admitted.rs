@@ -149,7 +149,7 @@ impl Admitted {
 
     /// Records that an in-flight update was applied.
     pub fn applied(&mut self, bytes: u64) {
-        self.remove_in_flight(bytes);
+        self.subtract_finished_update(bytes);
         if let Some(known) = &mut self.known {
             known.stored_bytes += bytes;
         }
@@ -157,7 +157,7 @@ impl Admitted {
 
     /// Records that an in-flight update was refused or that its outcome is unknown.
     pub fn failed(&mut self, bytes: u64) {
-        self.remove_in_flight(bytes);
+        self.subtract_finished_update(bytes);
         self.known = None;
     }
 
@@ -166,7 +166,7 @@ impl Admitted {
         self.known = None;
     }
 
-    fn remove_in_flight(&mut self, bytes: u64) {
+    fn subtract_finished_update(&mut self, bytes: u64) {
         self.in_flight -= 1;
         self.in_flight_bytes -= bytes;
     }

@@ -45,7 +45,9 @@ async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
             };
             let left = first.plus_ms(interval_ms).since_ms(leading.time.stamp());
             tokio::time::sleep(Duration::from_millis(left).max(MIN_INTERVAL)).await;
-            for key in shard.edited().take_first_edited_until(leading.time.stamp().minus_ms(interval_ms)) {
+            for key in
+                shard.edited().take_documents_with_first_edit_at_or_before(leading.time.stamp().minus_ms(interval_ms))
+            {
                 if let Err(reason) = save(&shard, &leading, key).await {
                     debug!(reason = %reason.message, "automatic document version was not saved");
                 }
@@ -63,7 +65,7 @@ async fn save(shard: &Shard, leading: &LeaderState, (room, document): DocumentKe
     }
     let (path, label, bytes) = (header.document.path.clone(), String::new(), header.bytes());
     let operation = Operation::CreateVersion(CreateVersion { room, path, label, automatic: true, bytes });
-    match leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await {
+    match leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await {
         Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
         Ok(_) => Ok(()),
         Err(unproposed) => Err(shard.unproposed(unproposed)),

@@ -75,7 +75,7 @@ impl Awareness {
     /// Removes the awareness of a session that ended cleanly.
     pub fn session_left(&self, session: SessionId) {
         let mut shown = self.shown.lock();
-        let gone = shown.sources.remove_session_awareness(session, session_number(session));
+        let gone = shown.sources.remove_session_awareness(session, awareness_source_id_of_session(session));
         if !gone.is_empty() {
             shown.gone.extend(gone);
             self.due.notify_one();
@@ -98,7 +98,7 @@ impl Awareness {
         session: Option<SessionId>,
         payload: Bytes,
     ) -> usize {
-        let source = Source { document, number: source_number(session, sender) };
+        let source = Source { document, number: awareness_source_id(session, sender) };
         self.show(hub, source, path, sender, session, payload)
     }
 
@@ -140,7 +140,7 @@ impl Awareness {
     fn publish_removals_and_expiries(&self, hub: &Hub) -> Option<Timestamp> {
         let now = self.time.stamp();
         let mut showing = self.shown.lock();
-        while let Some(expired) = showing.sources.expire_one(now) {
+        while let Some(expired) = showing.sources.remove_one_expired_source(now) {
             showing.gone.push(expired);
         }
         showing.publish_removals(hub, now);
@@ -204,9 +204,9 @@ fn published(
     }
 }
 
-fn source_number(session: Option<SessionId>, participant: &ParticipantName) -> u64 {
+fn awareness_source_id(session: Option<SessionId>, participant: &ParticipantName) -> u64 {
     match session {
-        Some(session) => session_number(session),
+        Some(session) => awareness_source_id_of_session(session),
         None => {
             // The hash may differ between hosts and between releases, because awareness exists only in this leader's
             // memory.
@@ -217,7 +217,7 @@ fn source_number(session: Option<SessionId>, participant: &ParticipantName) -> u
     }
 }
 
-fn session_number(SessionId(bytes): SessionId) -> u64 {
+fn awareness_source_id_of_session(SessionId(bytes): SessionId) -> u64 {
     let [a, b, c, d, e, f, g, h, ..] = bytes;
     u64::from_be_bytes([a, b, c, d, e, f, g, h])
 }

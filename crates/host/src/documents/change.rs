@@ -23,7 +23,7 @@ use tokio::sync::OwnedMutexGuard;
 use super::admission::InFlightUpdate;
 use super::join::{DocumentReader, unreadable};
 use super::lookup::{find, open};
-use super::paths::{ServerEditClient, Writer};
+use super::paths::{LeaderYjsClientId, Writer};
 use crate::faults::Fault;
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
@@ -108,6 +108,6 @@ pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<Yj
     let mut bytes = [0; 4];
     getrandom::fill(&mut bytes).map_err(|_| Fault::internal("randomness"))?;
     let client = YjsClient(u32::from_le_bytes(bytes).into());
-    *writer = Some(ServerEditClient { document, client });
+    *writer = Some(LeaderYjsClientId { document, client });
     Ok(client)
 }

@@ -45,7 +45,7 @@ pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
         for key in work.ripe {
             compactor.compact_if_needed(key).await;
         }
-        if work.dropped && compactor.try_start(Task::Sweep) {
+        if work.dropped && compactor.start_task_or_defer_until_cooldown_ends(Task::Sweep) {
             compactor.sweep().await;
         }
     }
@@ -118,7 +118,7 @@ impl Compactor {
 
     /// If the task's pause since its last run has ended, starts a new pause and returns true. If the pause has not
     /// ended, defers the task to the end of the pause and returns false.
-    fn try_start(&mut self, task: Task) -> bool {
+    fn start_task_or_defer_until_cooldown_ends(&mut self, task: Task) -> bool {
         let now = self.clock.monotonic();
         match self.cooldowns.get_mut(&task) {
             Some(rest) if rest.until > now => {
@@ -140,17 +140,19 @@ impl Compactor {
         };
         // After a failed compaction, retry only once the document has twice as many updates. The data that could not be
         // merged is still in the document, so an earlier retry would probably fail again.
-        if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed) || !self.try_start(Task::Compact(key)) {
+        if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed)
+            || !self.start_task_or_defer_until_cooldown_ends(Task::Compact(key))
+        {
             return;
         }
         match compact(&self.shard, key).await {
             Ok(Compacted::Swapped) => drop(self.failed.remove(&key)),
             Ok(Compacted::Overtaken) => {}
-            Err(reason) => self.note_failure(key, updates, &reason),
+            Err(reason) => self.record_failed_compaction(key, updates, &reason),
         }
     }
 
-    fn note_failure(&mut self, key: DocumentKey, updates: u64, reason: &compaction::CompactError) {
+    fn record_failed_compaction(&mut self, key: DocumentKey, updates: u64, reason: &compaction::CompactError) {
         let (room, document) = key;
         if let compaction::CompactError::Stopped = reason {
             return;

@@ -48,7 +48,7 @@ pub async fn describe(
     let json = match paged_json_cache.find(&source) {
         Some(json) => json,
         None => {
-            let (bytes, wanted) = (whole.bytes_at(version)?, source.clone());
+            let (bytes, wanted) = (whole.size_at_saved_version(version)?, source.clone());
             shard.workers().load(bytes, move || json(&whole, &wanted)).await??
         }
     };
@@ -61,8 +61,8 @@ pub async fn describe(
 
 fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
     let content = match source.version {
-        Some(_) => whole.content_at(source.version)?,
-        None => whole.content_as_of(source.revision)?.ok_or_else(outdated)?,
+        Some(_) => whole.content_at_saved_version(source.version)?,
+        None => whole.content_at_room_revision(source.revision)?.ok_or_else(outdated)?,
     };
     let json = conclave_document::to_json(content.base.as_deref(), &content.updates);
     let json = json.map_err(|reason| unreadable(&reason))?;
@@ -97,7 +97,7 @@ pub async fn list(
         let step = read::list_documents(&tables, shard.group_id(), room, after, LIST_STEP).map_err(broken)?;
         let is_last = step.len() < LIST_STEP;
         after = step.last().map(|document| document.path.clone());
-        listed.extend(step.into_iter().filter(|document| claims.may_open(&document.path)));
+        listed.extend(step.into_iter().filter(|document| claims.may_open_document(&document.path)));
         if is_last || listed.len() > size {
             break;
         }

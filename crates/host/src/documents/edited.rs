@@ -52,7 +52,7 @@ impl Edited {
     }
 
     /// Removes and returns the documents whose first edit was at or before `time`.
-    pub fn take_first_edited_until(&self, time: Timestamp) -> Vec<DocumentKey> {
+    pub fn take_documents_with_first_edit_at_or_before(&self, time: Timestamp) -> Vec<DocumentKey> {
         let mut noted = self.documents.lock();
         let due: Vec<_> = noted.iter().filter(|(_, first)| **first <= time).map(|(key, _)| *key).collect();
         noted.retain(|_, first| *first > time);
@@ -65,12 +65,12 @@ mod tests {
     use conclave_types::{DocumentNumber, RoomNumber, RoomUid, Slot};
 
     use super::*;
-    use crate::events::changes::tests::document_updated;
+    use crate::events::changes::tests::document_updated_effect;
 
     const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 
     fn updated(document: u32, time: u64) -> Effect {
-        document_updated(ROOM, document, Timestamp(time), 0)
+        document_updated_effect(ROOM, document, Timestamp(time), 0)
     }
 
     #[test]
@@ -79,17 +79,17 @@ mod tests {
         assert_eq!(edited.earliest(), None);
         edited.note(&[updated(1, 10), updated(2, 11), updated(1, 12), Effect::RoomDeleted { room: ROOM }]);
         assert_eq!(edited.earliest(), Some(Timestamp(10)));
-        assert_eq!(edited.take_first_edited_until(Timestamp(9)), []);
-        assert_eq!(edited.take_first_edited_until(Timestamp(10)), [(ROOM, DocumentNumber(1))]);
+        assert_eq!(edited.take_documents_with_first_edit_at_or_before(Timestamp(9)), []);
+        assert_eq!(edited.take_documents_with_first_edit_at_or_before(Timestamp(10)), [(ROOM, DocumentNumber(1))]);
         edited.note(&[updated(1, 20)]);
         assert_eq!(edited.earliest(), Some(Timestamp(11)));
-        assert_eq!(edited.take_first_edited_until(Timestamp(20)).len(), 2);
+        assert_eq!(edited.take_documents_with_first_edit_at_or_before(Timestamp(20)).len(), 2);
     }
 
     #[test]
     fn number_of_tracked_documents_is_limited() {
         let edited = Edited::default();
         (0..MAX_EDITED as u32 + 3).for_each(|document| edited.note(&[updated(document, 1)]));
-        assert_eq!(edited.take_first_edited_until(Timestamp(1)).len(), 3);
+        assert_eq!(edited.take_documents_with_first_edit_at_or_before(Timestamp(1)).len(), 3);
     }
 }

@@ -33,7 +33,7 @@ pub fn text_change(root: String, edits: Vec<v1::TextEdit>) -> Result<Change, Fau
     Ok(Change::Text { root, edits: edits.into_iter().map(edit).collect() })
 }
 
-pub fn patch_change(patch: &str) -> Result<Change, Fault> {
+pub fn parse_json_patch(patch: &str) -> Result<Change, Fault> {
     Patch::parse(patch).map(Change::Patch).map_err(|error| match error {
         ChangeError::TooLarge { bytes } => Fault::too_large("patch", MAX_UPDATE_BYTES, bytes),
         ChangeError::Invalid { field, rule } => Fault::field_invalid(&field, &rule),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use conclave_document::{covers, diff, encode_state_vector};
-use conclave_room::{DocumentView, LocalHeader, Refusal, StoredUpdate, read};
+use conclave_room::{DocumentCompactionState, DocumentView, Refusal, StoredUpdate, read};
 use conclave_room_wire::refusal::refused;
 use conclave_storage::EngineView;
 use conclave_types::{Clocks, DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
@@ -23,7 +23,7 @@ const INLINE_BYTES: u64 = 32 << 10;
 
 /// The part of a document that a client already has.
 #[derive(Debug, Clone)]
-pub enum ClientState {
+pub enum ContentKnownToClient {
     /// The client has the content that this state vector describes. The vector is empty if the client has nothing.
     Vector(Clocks),
     /// The client has all updates up to this revision of the room.
@@ -62,7 +62,7 @@ pub async fn join(
     shard: &Arc<Shard>,
     room: RoomUid,
     document: DocumentNumber,
-    have: ClientState,
+    have: ContentKnownToClient,
 ) -> Result<MissingUpdates, Fault> {
     let whole = DocumentReader::of(shard, room, document);
     if whole.header()?.bytes() <= INLINE_BYTES {
@@ -84,7 +84,7 @@ pub struct Header {
     /// The room's revision.
     pub revision: Revision,
     pub document: DocumentView,
-    pub local: Option<LocalHeader>,
+    pub local: Option<DocumentCompactionState>,
 }
 
 impl Header {
@@ -135,7 +135,7 @@ impl DocumentReader {
     }
 
     fn base(&self) -> Result<Option<Bytes>, Fault> {
-        read::document_base(&self.tables(), self.group, self.room, self.document).map_err(broken)
+        read::compacted_document(&self.tables(), self.group, self.room, self.document).map_err(broken)
     }
 
     fn updates(&self, after: Revision) -> Result<Vec<StoredUpdate>, Fault> {
@@ -143,14 +143,14 @@ impl DocumentReader {
             .map_err(broken)
     }
 
-    fn joined(&self, have: &ClientState) -> Result<MissingUpdates, Fault> {
+    fn joined(&self, have: &ContentKnownToClient) -> Result<MissingUpdates, Fault> {
         let header = self.header()?;
         let updates = match have {
-            ClientState::After(after) if *after >= header.kept_from() => {
+            ContentKnownToClient::After(after) if *after >= header.kept_from() => {
                 self.updates(*after)?.into_iter().map(pushed).collect()
             }
-            ClientState::After(_) => self.missing(&header, &Clocks::new())?,
-            ClientState::Vector(vector) => self.missing(&header, vector)?,
+            ContentKnownToClient::After(_) => self.missing(&header, &Clocks::new())?,
+            ContentKnownToClient::Vector(vector) => self.missing(&header, vector)?,
         };
         Ok(MissingUpdates { updates, revision: header.revision, vector: encode_state_vector(&self.clocks()?) })
     }

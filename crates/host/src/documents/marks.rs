@@ -94,7 +94,7 @@ impl Marks {
 
     /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced.
     /// The new state may make any locally compacted document obsolete.
-    pub fn request_sweep(&self) {
+    pub fn request_scan_for_leftover_data(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();
     }
@@ -142,12 +142,12 @@ mod tests {
     use futures::FutureExt;
 
     use super::*;
-    use crate::events::changes::tests::document_updated;
+    use crate::events::changes::tests::document_updated_effect;
 
     const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 
     fn updated(document: u32, bytes: usize) -> Effect {
-        document_updated(ROOM, document, Timestamp(0), bytes)
+        document_updated_effect(ROOM, document, Timestamp(0), bytes)
     }
 
     #[test]

@@ -53,7 +53,7 @@ impl Part {
         let parsed = page_token.split_once('-').and_then(|(revision, offset)| {
             Some(Part::Next { bytes, offset: offset.parse().ok()?, revision: Revision(revision.parse().ok()?) })
         });
-        parsed.ok_or_else(unknown_token)
+        parsed.ok_or_else(invalid_page_token_error)
     }
 
     /// Returns the requested revision of the document; `None` means the current one.
@@ -73,7 +73,7 @@ impl Part {
             Part::Next { bytes, offset, .. } => (bytes, offset),
         };
         if !json.is_char_boundary(offset) {
-            return Err(unknown_token());
+            return Err(invalid_page_token_error());
         }
         let end = json.floor_char_boundary(offset + bytes);
         let next_page_token = if end < json.len() { format!("{}-{end}", revision.0) } else { String::new() };
@@ -81,7 +81,7 @@ impl Part {
     }
 }
 
-fn unknown_token() -> Fault {
+fn invalid_page_token_error() -> Fault {
     Fault::field_invalid("page_token", "is not one that an answer to this request returned")
 }
 

@@ -19,12 +19,12 @@ const MAX_WRITERS: usize = 1_024;
 
 /// The Yjs client id under which the leader generates updates for the document at one path. `None` if the leader did
 /// not learn whether its last update was applied.
-pub type Writer = Option<ServerEditClient>;
+pub type Writer = Option<LeaderYjsClientId>;
 
 /// A Yjs client id that the leader uses for its own edits, and the document that the id belongs to. A later document at
 /// the same path gets a new id.
 #[derive(Debug, Clone, Copy)]
-pub struct ServerEditClient {
+pub struct LeaderYjsClientId {
     pub(super) document: DocumentNumber,
     pub(super) client: YjsClient,
 }

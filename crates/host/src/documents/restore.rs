@@ -14,7 +14,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_auth::Claims;
 use conclave_document::{RestoreError, restore as restored, split_allowing_large_elements};
-use conclave_proto::time::timestamp_of;
+use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_proto::v1::Consistency;
 use conclave_proto::v1::restore_document_request::Target;
@@ -47,7 +47,8 @@ impl RestoreTarget {
                 Ok(RestoreTarget::Version(version))
             }
             Some(Target::Time(time)) => {
-                let time = timestamp_of(&time).ok_or_else(|| Fault::field_invalid("time", "is no moment"))?;
+                let time =
+                    timestamp_from_protobuf(&time).ok_or_else(|| Fault::field_invalid("time", "is no moment"))?;
                 Ok(RestoreTarget::AsOf(time))
             }
             None => Err(Fault::field_invalid("target", "is missing: name a version or a time")),
@@ -108,7 +109,7 @@ impl RestoreContext<'_> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());
         let request = (&self.claims.project, &self.claims.participant, &request_id[..]);
-        match read::push_outcome(&tables, group, request, self.room, &self.path).map_err(broken)? {
+        match read::stored_outcome_of_push(&tables, group, request, self.room, &self.path).map_err(broken)? {
             Some(Outcome::Pushed { revision }) => {
                 let versions = match find(self.shard, self.room, &self.path)? {
                     Some(document) => DocumentReader::of(self.shard, self.room, document.number).versions()?,
@@ -134,7 +135,7 @@ impl RestoreContext<'_> {
         let same = v1::RestoreDocumentResponse { revision: document.revision.0, previous_version: 0 };
         let Some(version) = wanted.find(document, &whole.versions()?)? else { return Ok(same) };
         let held = whole.header()?.bytes();
-        let loaded = held + whole.bytes_at(Some(version))?;
+        let loaded = held + whole.size_at_saved_version(Some(version))?;
         let parts = self.shard.workers().load(loaded, move || parts(&whole, version, client)).await??;
         let added = parts.iter().map(|part| part.len() as u64).sum::<u64>();
         if held + added > MAX_DOCUMENT_BYTES {
@@ -185,7 +186,7 @@ impl RestoreContext<'_> {
     }
 
     async fn propose(&self, operation: Operation, origin: Origin) -> Result<Outcome, Fault> {
-        match self.leading.proposer.propose_when_ready(Command { origin, operation }).await {
+        match self.leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await {
             Ok(Outcome::Refused(refusal)) => Err(refused(refusal)),
             Ok(outcome) => Ok(outcome),
             Err(unproposed) => Err(self.shard.unproposed(unproposed)),
@@ -196,7 +197,7 @@ impl RestoreContext<'_> {
 /// Returns the updates that restore the document to `version`, in the order in which they must be pushed. Returns no
 /// updates if the content already matches the version.
 fn parts(whole: &DocumentReader, version: Revision, client: YjsClient) -> Result<Vec<Bytes>, Fault> {
-    let (present, past) = (whole.content_at(None)?, whole.content_at(Some(version))?);
+    let (present, past) = (whole.content_at_saved_version(None)?, whole.content_at_saved_version(Some(version))?);
     let update = restored(state(&present), state(&past), client).map_err(|error| match error {
         RestoreError::Subdocuments => Fault::unimplemented("restoring a document with subdocuments"),
         RestoreError::Document(reason) => unreadable(&reason),

@@ -21,7 +21,7 @@ use crate::shard::{Shard, broken};
 
 /// Builds the operation that saves a version of a document. The version holds the content that the document has when
 /// the operation is applied. The version's recorded size is measured earlier, during this call.
-pub fn admit_create_version(
+pub fn build_create_version_operation(
     shard: &Shard,
     room: RoomUid,
     path: DocumentPath,
@@ -43,7 +43,7 @@ pub fn admit_create_version(
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
 }
 
-pub fn admit_delete_version(room: RoomUid, path: DocumentPath, version: u64) -> Result<Operation, Fault> {
+pub fn build_delete_version_operation(room: RoomUid, path: DocumentPath, version: u64) -> Result<Operation, Fault> {
     let version = required("version", version)?;
     Ok(Operation::DeleteVersion(DeleteVersion { room, path, version }))
 }
@@ -93,10 +93,10 @@ pub async fn diff(
     let to = optional(request.to_version);
     shard.wait_for_read_consistency(request.consistency).await?;
     let whole = whole(shard, room, path)?;
-    let bytes = whole.bytes_at(Some(from))? + whole.bytes_at(to)?;
+    let bytes = whole.size_at_saved_version(Some(from))? + whole.size_at_saved_version(to)?;
     let revision = whole.header()?.revision.0;
     let compared = shard.workers().load(bytes, move || {
-        let (from, to) = (whole.content_at(Some(from))?, whole.content_at(to)?);
+        let (from, to) = (whole.content_at_saved_version(Some(from))?, whole.content_at_saved_version(to)?);
         compare(state(&from), state(&to)).map_err(|reason| unreadable(&reason))
     });
     let response = differences(compared.await??, revision);
@@ -145,17 +145,18 @@ impl DocumentReader {
     }
 
     /// Returns the document's size at `version`, or its current size for `None`.
-    pub fn bytes_at(&self, version: Option<Revision>) -> Result<u64, Fault> {
+    pub fn size_at_saved_version(&self, version: Option<Revision>) -> Result<u64, Fault> {
         let Some(version) = version else { return Ok(self.header()?.bytes()) };
         let found = self.versions()?.into_iter().find(|found| found.version == version);
         Ok(found.ok_or_else(|| refused(Refusal::VersionNotFound))?.bytes)
     }
 
     /// Returns the document's content at an existing version, or its current content for `None`.
-    pub fn content_at(&self, version: Option<Revision>) -> Result<DocumentContent, Fault> {
+    pub fn content_at_saved_version(&self, version: Option<Revision>) -> Result<DocumentContent, Fault> {
         match version {
             Some(version) => {
-                read::document_at(&self.tables(), self.group, self.room, self.document, version).map_err(broken)
+                read::document_content_at_version(&self.tables(), self.group, self.room, self.document, version)
+                    .map_err(broken)
             }
             None => {
                 let (base, updates) = self.content(&self.header()?)?;
@@ -167,7 +168,7 @@ impl DocumentReader {
     /// Returns the document's content at `revision`, as a compacted state and the updates after it. Returns `None` if
     /// this replica has not reached `revision`. Also returns `None` if the compacted state already includes newer
     /// updates.
-    pub fn content_as_of(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
+    pub fn content_at_room_revision(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;
         if header.revision < revision || has_changed && header.base_revision() > revision {

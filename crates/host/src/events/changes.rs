@@ -186,7 +186,7 @@ pub mod tests {
     }
 
     /// Builds the effect that apply emits for a document update.
-    pub fn document_updated(room: RoomUid, document: u32, time: Timestamp, bytes: usize) -> Effect {
+    pub fn document_updated_effect(room: RoomUid, document: u32, time: Timestamp, bytes: usize) -> Effect {
         Effect::Changed(Change {
             room,
             revision: Revision(1),

@@ -39,13 +39,13 @@ use tokio::sync::Notify;
 use crate::faults::Fault;
 use crate::queues::consume::{Consume, Deliveries};
 use crate::scope;
-use crate::state::reads::commit_time_if_entries_expired;
+use crate::state::reads::commit_current_time_if_state_entries_may_have_expired;
 
 pub use element::{Element, ElementBody};
 pub use place::FeedContext;
 pub use room::Topics;
-pub use state::publish_progress;
-pub use turns::DocumentPermits;
+pub use state::publish_progress_event;
+pub use turns::DocumentMemoryPermits;
 
 /// The kind of events that a feed delivers.
 #[derive(Debug, Clone)]
@@ -92,53 +92,53 @@ enum Kind {
 /// Opens a feed, which reads one subscription's events after revision `after`. The feed notifies `wake` whenever
 /// [`Feed::next`] may have something new to return.
 pub async fn open(at: FeedContext, subject: Subject, after: Revision, wake: Arc<Notify>) -> Result<Feed, Fault> {
-    open_with_permits(at, subject, after, wake, DocumentPermits::default()).await
+    open_with_shared_document_permits(at, subject, after, wake, DocumentMemoryPermits::default()).await
 }
 
 /// Opens a feed like [`open`]. All feeds of one stream share the permits in `turns`, which limit the memory that they
 /// use to load documents.
-pub async fn open_with_permits(
+pub async fn open_with_shared_document_permits(
     at: FeedContext,
     subject: Subject,
     after: Revision,
     wake: Arc<Notify>,
-    turns: DocumentPermits,
+    turns: DocumentMemoryPermits,
 ) -> Result<Feed, Fault> {
     let kind = match subject {
         Subject::Room { topics } => {
             let topics = room::Topics::of(&at.claims, &topics)?;
-            at.check_cursor(after).await?;
+            at.check_room_has_reached_revision(after).await?;
             Kind::Room(Box::new(room::RoomFeed::open(at, topics, after, wake)))
         }
         Subject::Messages => {
             scope::check_may_read_messages(&at.claims)?;
-            at.check_cursor(after).await?;
+            at.check_room_has_reached_revision(after).await?;
             Kind::Messages(messages::MessagesFeed::open(at, after, wake))
         }
         Subject::Ephemeral => {
             scope::check_may_read_messages(&at.claims)?;
-            at.check_cursor(Revision(0)).await?;
+            at.check_room_has_reached_revision(Revision(0)).await?;
             Kind::Ephemeral(ephemeral::EphemeralFeed::open(at, wake))
         }
         Subject::Participants => {
             scope::check_may_list_participants(&at.claims)?;
-            at.check_cursor(Revision(0)).await?;
+            at.check_room_has_reached_revision(Revision(0)).await?;
             Kind::Participants(participants::ParticipantsFeed::open(at, wake))
         }
         Subject::Document { path, vector, create } => {
             scope::check_may_open_document(&at.claims, &path)?;
-            at.check_cursor(after).await?;
+            at.check_room_has_reached_revision(after).await?;
             Kind::Document(Box::new(document::DocumentFeed::open(at, path, vector, create, after, wake, turns).await?))
         }
         Subject::Entries { selector, wants_progress } => {
-            scope::check_may_read_selected(&at.claims, &selector)?;
-            at.check_cursor(after).await?;
-            commit_time_if_entries_expired(at.on_leader()).await?;
+            scope::check_may_read_key_or_prefix(&at.claims, &selector)?;
+            at.check_room_has_reached_revision(after).await?;
+            commit_current_time_if_state_entries_may_have_expired(at.room_on_leader()).await?;
             Kind::State(Box::new(state::StateFeed::open(at, selector, wants_progress, after, wake)))
         }
         Subject::Deliveries(asked) => {
             scope::check_may_receive_from_queue(&at.claims, &asked.queue)?;
-            at.check_cursor(Revision(0)).await?;
+            at.check_room_has_reached_revision(Revision(0)).await?;
             if !asked.create {
                 at.check_queue_exists(&asked.queue)?;
             }
@@ -169,7 +169,7 @@ impl Feed {
 
     /// True once the feed has sent the `Live` marker, which tells the subscriber that it has caught up. After `Live`, a
     /// subscriber that makes a change receives the change's event before the reply to its request.
-    pub fn is_live(&self) -> bool {
+    pub fn has_caught_up(&self) -> bool {
         self.live
     }
 

@@ -108,7 +108,7 @@ pub enum Listener {
 
 impl PublishedEvent {
     /// True if the event exists only in memory. A listener that misses the event cannot read it from storage.
-    fn is_transient(&self) -> bool {
+    fn is_memory_only(&self) -> bool {
         self.revision == Revision(0)
     }
 }
@@ -172,7 +172,7 @@ struct Member {
 }
 
 impl Member {
-    fn count_if_dropped(&self, position: u64, event: &PublishedEvent) {
+    fn count_evicted_event_if_unread(&self, position: u64, event: &PublishedEvent) {
         if self.position.load(Ordering::Relaxed) <= position && self.listener.may_see(event) {
             self.dropped.fetch_add(1, Ordering::Relaxed);
         }
@@ -240,8 +240,8 @@ impl Hub {
         let Some(state) = self.channels.read().get(&(room, channel)).cloned() else { return 0 };
         let members = state.members.read();
         let left = |position, event: &PublishedEvent| {
-            if event.is_transient() {
-                members.iter().for_each(|member| member.count_if_dropped(position, event));
+            if event.is_memory_only() {
+                members.iter().for_each(|member| member.count_evicted_event_if_unread(position, event));
             }
         };
         let mut last = None;
@@ -320,7 +320,7 @@ impl ListenerHandle {
         let mut at = position.load(Ordering::Relaxed);
         if at < ring.first {
             let passed =
-                ring.events.iter().filter(|event| event.is_transient() && listener.may_see(event)).count() as u64;
+                ring.events.iter().filter(|event| event.is_memory_only() && listener.may_see(event)).count() as u64;
             position.store(ring.end(), Ordering::Relaxed);
             return Taken::Behind { dropped: dropped.swap(0, Ordering::Relaxed) + passed };
         }

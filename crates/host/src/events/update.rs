@@ -56,7 +56,7 @@ impl Update {
     }
 
     /// Returns the approximate size of this update's event in a batch.
-    pub fn event_bytes(&self) -> usize {
+    pub fn estimated_event_bytes(&self) -> usize {
         self.bytes.len() + self.path.as_str().len() + AROUND_UPDATE_BYTES
     }
 }

@@ -30,16 +30,16 @@ const NAMED_REPLICAS: usize = 5;
 
 /// The facts about this host that decide its readiness, at one moment.
 #[derive(Debug, Clone)]
-pub struct HostView {
+pub struct HostReadinessFacts {
     /// The replicas that the cluster table lists for this host. A replica that this host has not opened maps to `None`.
     /// The whole field is `None` until the cluster table lists this host with the number of its current store.
-    pub replicas: Option<BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>>>,
+    pub replicas: Option<BTreeMap<(GroupId, ReplicaId), Option<ReplicaReadinessFacts>>>,
     pub takes_writes: bool,
 }
 
 /// The facts about one local replica that decide the host's readiness, at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReplicaView {
+pub struct ReplicaReadinessFacts {
     pub has_stopped: bool,
     /// True if the replica is a voter and no membership change of its group is in progress.
     pub has_vote: bool,
@@ -78,7 +78,7 @@ enum UnreadyReason {
 /// Decides whether a host is ready, from its current state and the time at which each requirement was last met.
 ///
 /// Returns the updated times for the next call, and a one-line reason if the host is not ready.
-pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<String>) {
+pub fn decide(view: &HostReadinessFacts, before: &MetAt, now: Duration) -> (MetAt, Option<String>) {
     let mut met_at = MetAt::new();
     let mut missing: BTreeMap<UnreadyReason, Vec<GroupId>> = BTreeMap::new();
     for (requirement, lack) in view.requirements() {
@@ -97,7 +97,7 @@ pub fn decide(view: &HostView, before: &MetAt, now: Duration) -> (MetAt, Option<
     (met_at, Some(reasons.join("; ")).filter(|reason| !reason.is_empty()))
 }
 
-impl HostView {
+impl HostReadinessFacts {
     /// Returns every readiness requirement. Each unmet requirement comes with the reason why it is not met.
     fn requirements(&self) -> Vec<(Requirement, Option<UnreadyReason>)> {
         let registration = self.replicas.is_none().then_some(UnreadyReason::Registration);
@@ -105,14 +105,14 @@ impl HostView {
         let replicas = self.replicas.iter().flatten().map(|((group, replica), view)| {
             (
                 Requirement::Replica(*group, *replica),
-                view.as_ref().map_or(Some(UnreadyReason::Replica), ReplicaView::lack),
+                view.as_ref().map_or(Some(UnreadyReason::Replica), ReplicaReadinessFacts::lack),
             )
         });
         [(Requirement::Registration, registration), (Requirement::Writes, writes)].into_iter().chain(replicas).collect()
     }
 }
 
-impl ReplicaView {
+impl ReplicaReadinessFacts {
     fn lack(&self) -> Option<UnreadyReason> {
         if self.has_stopped {
             Some(UnreadyReason::Running)
@@ -168,42 +168,43 @@ impl UnreadyReason {
 mod tests {
     use super::*;
 
-    const CAUGHT_UP: ReplicaView =
-        ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(0) };
+    const CAUGHT_UP: ReplicaReadinessFacts =
+        ReplicaReadinessFacts { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(0) };
     const START: Duration = Duration::from_secs(1_000);
 
     /// Builds a host that has these replicas and accepts writes. The first replica belongs to the metadata group.
-    fn host(replicas: &[Option<ReplicaView>]) -> HostView {
+    fn host(replicas: &[Option<ReplicaReadinessFacts>]) -> HostReadinessFacts {
         let replicas = (0..).zip(replicas).map(|(group, view)| ((GroupId(group), ReplicaId(7)), view.clone()));
-        HostView { replicas: Some(replicas.collect()), takes_writes: true }
+        HostReadinessFacts { replicas: Some(replicas.collect()), takes_writes: true }
     }
 
     /// Returns the reason why a newly started host with this state is not ready, or `None` if the host is ready.
-    fn readiness_of_new_process(view: &HostView) -> Option<String> {
+    fn unready_reason_after_start(view: &HostReadinessFacts) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }
 
     #[test]
     fn a_host_whose_replicas_have_caught_up_is_ready_at_once() {
-        assert_eq!(readiness_of_new_process(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
-        let under_load = ReplicaView { entries_behind: Some(CAUGHT_UP_WITHIN), ..CAUGHT_UP };
-        assert_eq!(readiness_of_new_process(&host(&[Some(under_load)])), None);
-        assert_eq!(readiness_of_new_process(&host(&[])), None, "a host that joined later has no replicas");
+        assert_eq!(unready_reason_after_start(&host(&[Some(CAUGHT_UP), Some(CAUGHT_UP)])), None);
+        let under_load = ReplicaReadinessFacts { entries_behind: Some(CAUGHT_UP_WITHIN), ..CAUGHT_UP };
+        assert_eq!(unready_reason_after_start(&host(&[Some(under_load)])), None);
+        assert_eq!(unready_reason_after_start(&host(&[])), None, "a host that joined later has no replicas");
     }
 
     #[test]
     fn host_missing_from_the_cluster_table_is_not_ready() {
-        let missing = readiness_of_new_process(&HostView { replicas: None, takes_writes: true }).expect("not ready");
+        let missing =
+            unready_reason_after_start(&HostReadinessFacts { replicas: None, takes_writes: true }).expect("not ready");
         assert_eq!(missing, "the cluster's table does not list this host with its store yet");
     }
 
     #[test]
     fn not_ready_message_names_missing_non_voting_and_lagging_replicas() {
-        let learner = ReplicaView { has_vote: false, ..CAUGHT_UP };
-        let behind = ReplicaView { entries_behind: Some(CAUGHT_UP_WITHIN + 1), ..CAUGHT_UP };
-        let unknown = ReplicaView { entries_behind: None, ..CAUGHT_UP };
+        let learner = ReplicaReadinessFacts { has_vote: false, ..CAUGHT_UP };
+        let behind = ReplicaReadinessFacts { entries_behind: Some(CAUGHT_UP_WITHIN + 1), ..CAUGHT_UP };
+        let unknown = ReplicaReadinessFacts { entries_behind: None, ..CAUGHT_UP };
         let missing =
-            readiness_of_new_process(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
+            unready_reason_after_start(&host(&[Some(learner), None, Some(CAUGHT_UP), Some(behind), Some(unknown)]));
         let expected = "replicas not open yet: shard 0; replicas without a vote yet: metadata; replicas behind: shard 2, \
                         shard 3";
         assert_eq!(missing.as_deref(), Some(expected));
@@ -211,18 +212,18 @@ mod tests {
 
     #[test]
     fn not_ready_message_lists_five_replicas_and_counts_the_rest() {
-        let missing = readiness_of_new_process(&host(&[None, None, None, None, None])).expect("not ready");
+        let missing = unready_reason_after_start(&host(&[None, None, None, None, None])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3");
-        let missing = readiness_of_new_process(&host(&vec![None; 129])).expect("not ready");
+        let missing = unready_reason_after_start(&host(&vec![None; 129])).expect("not ready");
         assert_eq!(missing, "replicas not open yet: metadata, shard 0, shard 1, shard 2, shard 3, 124 more");
     }
 
     #[test]
     fn host_stays_ready_if_a_replica_recovers_within_the_grace_period() {
         let lapses = [
-            ReplicaView { hears_majority: false, ..CAUGHT_UP },
-            ReplicaView { entries_behind: Some(100_000), ..CAUGHT_UP },
-            ReplicaView { has_vote: false, ..CAUGHT_UP },
+            ReplicaReadinessFacts { hears_majority: false, ..CAUGHT_UP },
+            ReplicaReadinessFacts { entries_behind: Some(100_000), ..CAUGHT_UP },
+            ReplicaReadinessFacts { has_vote: false, ..CAUGHT_UP },
         ];
         for lapse in lapses {
             let (met_at, missing) = decide(&host(&[Some(CAUGHT_UP)]), &MetAt::new(), START);
@@ -239,7 +240,7 @@ mod tests {
     #[test]
     fn long_write_stall_makes_the_host_unready() {
         let (met_at, _) = decide(&host(&[]), &MetAt::new(), START);
-        let stalled = HostView { takes_writes: false, ..host(&[]) };
+        let stalled = HostReadinessFacts { takes_writes: false, ..host(&[]) };
         assert_eq!(decide(&stalled, &met_at, START + GRACE_PERIOD / 2).1, None);
         assert!(
             decide(&stalled, &met_at, START + GRACE_PERIOD).1.is_some_and(|missing| missing.starts_with("the store"))
@@ -250,7 +251,7 @@ mod tests {
     fn replacement_replica_gets_no_readiness_grace_period() {
         let (met_at, _) = decide(&host(&[Some(CAUGHT_UP)]), &MetAt::new(), START);
         let replaced = BTreeMap::from([((GroupId::META, ReplicaId(8)), None)]);
-        let view = HostView { replicas: Some(replaced), takes_writes: true };
+        let view = HostReadinessFacts { replicas: Some(replaced), takes_writes: true };
         assert_eq!(decide(&view, &met_at, START).1.as_deref(), Some("replicas not open yet: metadata"));
     }
 }

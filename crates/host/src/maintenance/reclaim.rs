@@ -34,13 +34,13 @@ pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: Cancellation
             if let Err(reason) = reclaimed {
                 warn!(%reason, "cannot reclaim the disk space of deleted data");
             }
-            pause = pause_after(state_bytes);
+            pause = pause_after_reclaim(state_bytes);
         }
     })
     .await;
 }
 
-fn pause_after(rewritten_bytes: u64) -> Duration {
+fn pause_after_reclaim(rewritten_bytes: u64) -> Duration {
     PAUSE.max(Duration::from_secs(rewritten_bytes / REWRITTEN_BYTES_PER_SECOND))
 }
 
@@ -50,7 +50,7 @@ mod tests {
 
     #[test]
     fn disk_space_of_a_large_store_is_reclaimed_less_often() {
-        assert_eq!(pause_after(100 << 20), PAUSE);
-        assert_eq!(pause_after(10 << 30), Duration::from_secs(2_560));
+        assert_eq!(pause_after_reclaim(100 << 20), PAUSE);
+        assert_eq!(pause_after_reclaim(10 << 30), Duration::from_secs(2_560));
     }
 }

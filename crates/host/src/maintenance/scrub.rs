@@ -46,7 +46,7 @@ async fn scrub_whole_store(engine: &Arc<dyn Engine>, blocking: Blocking) {
         let Ok((stepped, left, took)) = step.await else { return };
         scrub = stepped;
         match left {
-            Ok(true) => sleep(pause_after(took)).await,
+            Ok(true) => sleep(pause_after_scrub_step(took)).await,
             Ok(false) => {
                 info!(bytes = scrub.bytes(), "the store was read through");
                 return;
@@ -60,7 +60,7 @@ async fn scrub_whole_store(engine: &Arc<dyn Engine>, blocking: Blocking) {
 }
 
 /// Returns the pause after a step: at least [`PAUSE`], and long enough that reading takes at most 1% of the time.
-fn pause_after(step: Duration) -> Duration {
+fn pause_after_scrub_step(step: Duration) -> Duration {
     PAUSE.max(step.saturating_mul(PAUSE_FACTOR))
 }
 
@@ -70,7 +70,7 @@ mod tests {
 
     #[test]
     fn slow_scrub_step_is_followed_by_a_longer_pause() {
-        assert_eq!(pause_after(Duration::from_millis(1)), PAUSE);
-        assert_eq!(pause_after(Duration::from_millis(10)), Duration::from_millis(990));
+        assert_eq!(pause_after_scrub_step(Duration::from_millis(1)), PAUSE);
+        assert_eq!(pause_after_scrub_step(Duration::from_millis(10)), Duration::from_millis(990));
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use conclave_cluster::membership::listed as listed_members;
 use conclave_cluster::{Cluster, ClusterTable, LeaderHint, LeaderHints, MetaCommand, Replica, ShardState, TableWatch};
-use conclave_raft::{Group, InitializeError, PeerAddress, RaftNode};
+use conclave_raft::{Group, InitializeGroupError, PeerAddress, RaftNode};
 use conclave_storage::{Engine, EngineError};
 use conclave_transport::{ClockReading, GrpcTransport, LocalIdentity, PeerClocks};
 use conclave_types::{Clock, NodeUuid, ReplicaId, ShardId, Timestamp};
@@ -138,11 +138,11 @@ impl ReplicaManager {
         let seed =
             ShardBuilder::new(self.engine.clone(), self.workers.clone(), self.serving.leadership_changed.clone())
                 .with_leader_tasks(self.version_interval.map(autosave::task))
-                .with_level(ClusterFeatureLevel::of(self.serving.table.clone()))
+                .with_feature_level(ClusterFeatureLevel::of(self.serving.table.clone()))
                 .with_instruments(self.serving.instruments.clone());
         match self.raft.open(id.group(), replica, seed.machine(id.group())).await {
             Ok(group) => {
-                let shard = seed.start(id, group, self.clock.clone(), self.voter_clocks());
+                let shard = seed.start(id, group, self.clock.clone(), self.voter_clocks_factory());
                 shard.spawn_until_stopped(compactor::run(shard.clone(), self.clock.clone()));
                 self.serving.shards.write().insert(id, shard.clone());
                 Some(shard)
@@ -155,7 +155,7 @@ impl ReplicaManager {
         }
     }
 
-    fn voter_clocks(&self) -> VoterClocksOf {
+    fn voter_clocks_factory(&self) -> VoterClocksOf {
         let (own, clocks, clock) = (self.node, self.transport.clocks(), self.clock.clone());
         Arc::new(move |group: &Group| {
             let voters = group.status().voters;
@@ -177,7 +177,7 @@ async fn initialize_group(group: Group, members: BTreeMap<ReplicaId, PeerAddress
         return;
     }
     match group.initialize(members).await {
-        Ok(()) | Err(InitializeError::AlreadyInitialized) => {}
+        Ok(()) | Err(InitializeGroupError::AlreadyInitialized) => {}
         Err(reason) => warn!(group = group.id().0, %reason, "cannot initialize the Raft group of a new shard"),
     }
 }
@@ -224,7 +224,7 @@ fn extrapolate(reading: ClockReading, now: Duration) -> Timestamp {
 }
 
 /// Publishes the list of shards that this host leads, after each leadership change.
-pub async fn publish_leaders(
+pub async fn publish_shards_led_here(
     serving: Arc<Serving>,
     advertise: String,
     led: watch::Sender<LeaderHints>,

@@ -102,7 +102,7 @@ pub fn uid(field: &'static str, text: &str) -> Result<Option<ParticipantUid>, Fa
     Ok(Some(ParticipantUid(number.to_be_bytes())))
 }
 
-pub fn uid_text(uid: ParticipantUid) -> String {
+pub fn format_uid_as_hex(uid: ParticipantUid) -> String {
     format!("{:032x}", u128::from_be_bytes(uid.0))
 }
 
@@ -211,12 +211,12 @@ mod tests {
     #[test]
     fn participant_uid_round_trips_as_text_and_a_session_attach_must_not_send_one() {
         let one = ParticipantUid([7; 16]);
-        assert_eq!(uid("uid", &uid_text(one)).expect("a uid"), Some(one));
+        assert_eq!(uid("uid", &format_uid_as_hex(one)).expect("a uid"), Some(one));
         assert_eq!(uid("uid", "").expect("none"), None);
         for bad in ["7", "+0000000000000000000000000000007", &"x".repeat(32)] {
             assert!(uid("uid", bad).is_err(), "{bad}");
         }
-        let request = v1::AttachParticipantRequest { uid: uid_text(one), ..asked("") };
+        let request = v1::AttachParticipantRequest { uid: format_uid_as_hex(one), ..asked("") };
         let call = attaching(&claims(Role::User), None, request.clone()).expect("a call");
         assert_eq!(call.attacher, Attacher::Call(Some(one)));
         let session = attaching(&claims(Role::User), Some(SessionId([1; 16])), request);

@@ -106,12 +106,12 @@ pub enum AttachError {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the participant is not attached by this caller")]
-pub struct NotAttached;
+pub struct ParticipantNotAttached;
 
 /// A presence change that is published to watchers.
 #[derive(Debug, Clone)]
 pub struct Change {
-    pub kind: ChangeKind,
+    pub kind: PresenceChangeKind,
     /// The participant's state after the change, or its last state if it left.
     pub participant: Arc<Attached>,
     /// The session that caused the change.
@@ -119,7 +119,7 @@ pub struct Change {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ChangeKind {
+pub enum PresenceChangeKind {
     Attached,
     Updated,
     Detached,
@@ -139,7 +139,7 @@ struct UnpublishedChange {
     /// The participant that watchers last saw under this name.
     last_published: Option<Arc<Attached>>,
     /// Set if the participant in `last_published` has left: the reason, and the session that caused the departure.
-    left: Option<(ChangeKind, Option<SessionId>)>,
+    left: Option<(PresenceChangeKind, Option<SessionId>)>,
     /// The session that made the latest change.
     by: Option<SessionId>,
 }
@@ -184,7 +184,7 @@ impl RoomPresence {
         }
         let by = attaching.attacher.session();
         for leaving in own.into_iter().chain([attaching.name.clone()]) {
-            self.remove_participant(&leaving, ChangeKind::Detached, by);
+            self.remove_participant(&leaving, PresenceChangeKind::Detached, by);
         }
         Ok(self.insert_participant(now, attaching, fresh))
     }
@@ -211,17 +211,17 @@ impl RoomPresence {
         identity: &ParticipantName,
         uid: Option<ParticipantUid>,
         session: Option<SessionId>,
-    ) -> Result<(), NotAttached> {
+    ) -> Result<(), ParticipantNotAttached> {
         self.expire(now);
-        let attached = &self.by_name.get(name).ok_or(NotAttached)?.attached;
+        let attached = &self.by_name.get(name).ok_or(ParticipantNotAttached)?.attached;
         let allowed = match uid {
             Some(uid) => uid == attached.uid && *identity == attached.identity,
             None => session.is_some() && session == attached.session,
         };
         if !allowed {
-            return Err(NotAttached);
+            return Err(ParticipantNotAttached);
         }
-        self.remove_participant(name, ChangeKind::Detached, session);
+        self.remove_participant(name, PresenceChangeKind::Detached, session);
         Ok(())
     }
 
@@ -229,7 +229,7 @@ impl RoomPresence {
     pub fn session_left(&mut self, now: Timestamp, session: SessionId) {
         self.expire(now);
         if let Some(name) = self.by_session.get(&session).cloned() {
-            self.remove_participant(&name, ChangeKind::Detached, Some(session));
+            self.remove_participant(&name, PresenceChangeKind::Detached, Some(session));
         }
     }
 
@@ -242,7 +242,7 @@ impl RoomPresence {
             let Some(name) = self.by_uid.get(&uid).cloned() else { continue };
             let Some(entry) = self.by_name.get_mut(&name) else { continue };
             if entry.attached.lease.is_over(now) {
-                self.remove_participant(&name, ChangeKind::LeaseEnded, None);
+                self.remove_participant(&name, PresenceChangeKind::LeaseEnded, None);
             } else {
                 entry.check_at = entry.attached.lease.end(now);
                 self.checks.insert((entry.check_at, uid));
@@ -262,12 +262,20 @@ impl RoomPresence {
             let present = self.by_name.get(&name).map(|entry| entry.attached.clone());
             match (last_published, left) {
                 (Some(_), None) => {
-                    changes.extend(present.map(|participant| Change { kind: ChangeKind::Updated, participant, by }));
+                    changes.extend(present.map(|participant| Change {
+                        kind: PresenceChangeKind::Updated,
+                        participant,
+                        by,
+                    }));
                 }
                 (last_published, left) => {
                     let left = last_published.zip(left);
                     changes.extend(left.map(|(participant, (kind, by))| Change { kind, participant, by }));
-                    changes.extend(present.map(|participant| Change { kind: ChangeKind::Attached, participant, by }));
+                    changes.extend(present.map(|participant| Change {
+                        kind: PresenceChangeKind::Attached,
+                        participant,
+                        by,
+                    }));
                 }
             }
         }
@@ -315,13 +323,13 @@ impl RoomPresence {
         })
     }
 
-    pub fn by_name(&self, now: Timestamp, name: &ParticipantName) -> Option<&Arc<Attached>> {
+    pub fn participant_by_name(&self, now: Timestamp, name: &ParticipantName) -> Option<&Arc<Attached>> {
         let attached = &self.by_name.get(name)?.attached;
         (!attached.lease.is_over(now)).then_some(attached)
     }
 
-    pub fn by_uid(&self, now: Timestamp, uid: ParticipantUid) -> Option<&Arc<Attached>> {
-        self.by_name(now, self.by_uid.get(&uid)?)
+    pub fn participant_by_uid(&self, now: Timestamp, uid: ParticipantUid) -> Option<&Arc<Attached>> {
+        self.participant_by_name(now, self.by_uid.get(&uid)?)
     }
 
     /// Returns two lists of changes since the last call: the sessions whose participant was removed, and the sessions
@@ -379,7 +387,7 @@ impl RoomPresence {
         self.checks.insert((check_at, uid));
     }
 
-    fn remove_participant(&mut self, name: &ParticipantName, kind: ChangeKind, by: Option<SessionId>) {
+    fn remove_participant(&mut self, name: &ParticipantName, kind: PresenceChangeKind, by: Option<SessionId>) {
         if !self.by_name.contains_key(name) {
             return;
         }

@@ -20,8 +20,8 @@ use conclave_types::{DeliveryId, NameError, ParticipantName, QueueName, RoomUid,
 use prost_types::Duration as AskedDuration;
 
 use crate::faults::Fault;
-use crate::fields::{batch_size, milliseconds};
-use crate::queues::consume::{ClientStream, Consume, MAX_WINDOW};
+use crate::fields::{check_batch_size, milliseconds};
+use crate::queues::consume::{ClientStreamIdentity, Consume, MAX_WINDOW};
 use crate::queues::receive::Receive;
 
 /// Default number of unacknowledged deliveries that a consumer may hold.
@@ -75,7 +75,7 @@ fn json_depth(value: &str) -> usize {
     let mut bytes = value.bytes();
     while let Some(byte) = bytes.next() {
         match byte {
-            b'"' => skip_string(&mut bytes),
+            b'"' => skip_json_string(&mut bytes),
             b'[' | b'{' => {
                 depth += 1;
                 deepest = deepest.max(depth);
@@ -88,7 +88,7 @@ fn json_depth(value: &str) -> usize {
 }
 
 /// Advances past the closing quote of the current JSON string.
-fn skip_string(bytes: &mut std::str::Bytes<'_>) {
+fn skip_json_string(bytes: &mut std::str::Bytes<'_>) {
     while let Some(byte) = bytes.next() {
         match byte {
             b'\\' => {
@@ -136,7 +136,7 @@ pub fn extend_leases(room: RoomUid, queue: QueueName, request: v1::ExtendLeasesR
 }
 
 pub fn cancel_items(room: RoomUid, queue: QueueName, request: v1::CancelItemsRequest) -> Result<Operation, Fault> {
-    batch_size("items", request.items.len())?;
+    check_batch_size("items", request.items.len())?;
     Ok(Operation::CancelItems(CancelItems { room, queue, items: request.items }))
 }
 
@@ -147,7 +147,7 @@ pub fn move_items(
     request: &v1::MoveItemsRequest,
 ) -> Result<Operation, Fault> {
     let max_items = if request.max_items == 0 { MAX_BATCH_ITEMS as u32 } else { request.max_items };
-    batch_size("max_items", max_items as usize)?;
+    check_batch_size("max_items", max_items as usize)?;
     if to.as_ref() == Some(&queue) {
         return Err(Fault::field_invalid("destination", "must be another queue"));
     }
@@ -173,7 +173,7 @@ pub fn receive_items(
     request: v1::ReceiveItemsRequest,
 ) -> Result<Receive, Fault> {
     let max_items = request.max_items.max(1);
-    batch_size("max_items", max_items as usize)?;
+    check_batch_size("max_items", max_items as usize)?;
     if request.take && request.lease.is_some() {
         return Err(Fault::field_invalid("lease", "must not be set with take: nothing is leased"));
     }
@@ -216,7 +216,7 @@ pub fn consume(
     window: u32,
     asked_lease: Option<AskedDuration>,
     unnamed: impl FnOnce() -> String,
-    stream: ClientStream,
+    stream: ClientStreamIdentity,
 ) -> Result<Consume, Fault> {
     let window = if window == 0 { DEFAULT_WINDOW } else { window };
     if window > MAX_WINDOW {
@@ -226,7 +226,7 @@ pub fn consume(
 }
 
 /// Converts a name error into an API error that points to the request field `field`, for example `consumer`.
-fn name_invalid(field: &'static str, error: NameError) -> Fault {
+fn invalid_name_in_field(field: &'static str, error: NameError) -> Fault {
     Fault::name_invalid(&NameError { field, ..error })
 }
 
@@ -235,7 +235,7 @@ pub fn consumer(name: &str, unnamed: impl FnOnce() -> String) -> Result<String, 
     if name.is_empty() {
         return Ok(unnamed());
     }
-    let name = name.parse::<ParticipantName>().map_err(|error| name_invalid("consumer", error))?;
+    let name = name.parse::<ParticipantName>().map_err(|error| invalid_name_in_field("consumer", error))?;
     Ok(name.as_str().to_owned())
 }
 
@@ -245,7 +245,7 @@ fn lease(asked: Option<AskedDuration>) -> Result<u64, Fault> {
 }
 
 fn deliveries(ids: &[v1::DeliveryId]) -> Result<Vec<DeliveryId>, Fault> {
-    batch_size("deliveries", ids.len())?;
+    check_batch_size("deliveries", ids.len())?;
     Ok(ids.iter().map(|id| DeliveryId { item: id.item, attempt: id.attempt }).collect())
 }
 
@@ -278,7 +278,9 @@ fn patch(asked: v1::QueueSettings) -> Result<SettingsPatch, Fault> {
     let dead_letter_queue = match asked.dead_letter_queue.as_deref() {
         None => None,
         Some("") => Some(None),
-        Some(name) => Some(Some(name.parse().map_err(|error| name_invalid("settings.dead_letter_queue", error))?)),
+        Some(name) => {
+            Some(Some(name.parse().map_err(|error| invalid_name_in_field("settings.dead_letter_queue", error))?))
+        }
     };
     Ok(SettingsPatch {
         state: asked.state.map(state).transpose()?,

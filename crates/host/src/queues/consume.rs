@@ -36,9 +36,9 @@ use tracing::debug;
 use crate::events::feed::element::Element;
 use crate::events::feed::place::FeedContext;
 use crate::faults::{self, Fault};
-use crate::queues::availability::{Availability, LeaseCandidate};
-use crate::queues::consumers::{ConsumerId, StreamRegistration};
-use crate::queues::receive::{freed, propose_lease, update_wakeup_after_lease};
+use crate::queues::availability::{Availability, LeasingConsumer};
+use crate::queues::consumers::{ConsumerId, ConsumerStreamRegistration};
+use crate::queues::receive::{freed, propose_lease, wake_next_waiter_on_drop_if_items_remain};
 use crate::queues::stream_events;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{Shard, broken};
@@ -62,12 +62,12 @@ pub struct Consume {
     pub window: u32,
     /// Lease duration; 0 means the queue's default.
     pub lease_ms: u64,
-    pub stream: ClientStream,
+    pub stream: ClientStreamIdentity,
 }
 
 /// Identifies a client's stream of deliveries, also after the stream moves to another connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClientStream {
+pub struct ClientStreamIdentity {
     /// Unique name that the gateway or session gave the stream.
     pub name: String,
     /// True if the client continues a stream that it started on another connection; false for a new stream.
@@ -177,7 +177,7 @@ struct Consumer {
     at: FeedContext,
     asked: Consume,
     id: ConsumerId,
-    registration: StreamRegistration,
+    registration: ConsumerStreamRegistration,
     window: Arc<Window>,
     out: Out,
 }
@@ -236,7 +236,7 @@ impl Consumer {
                     let (deliveries, revision) = self.lease(share, taker.window, false).await?;
                     let is_empty = deliveries.is_empty();
                     let isolation_ms = deliveries.iter().map(|delivered| delivered.isolation_ms).max();
-                    update_wakeup_after_lease(shard, &taker, &mut place)?;
+                    wake_next_waiter_on_drop_if_items_remain(shard, &taker, &mut place)?;
                     drop(place);
                     if !is_empty && !self.out.send(self.element(deliveries, revision)).await {
                         return Ok(());
@@ -257,17 +257,17 @@ impl Consumer {
                         tokio::select! {
                             biased;
                             () = place.woken() => {}
-                            () = leading.ended.cancelled() => return Err(shard.not_leader()),
+                            () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
                         }
                     }
                 }
                 Availability::Nothing => {
                     taker.check_room_exists(shard)?;
-                    place.mark_queue_empty();
+                    place.record_queue_found_empty();
                     tokio::select! {
                         biased;
                         () = place.woken() => {}
-                        () = leading.ended.cancelled() => return Err(shard.not_leader()),
+                        () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
                     }
                 }
                 Availability::OnlySuspects => {
@@ -284,7 +284,7 @@ impl Consumer {
                         biased;
                         () = place.woken() => {}
                         () = freed.freed() => {}
-                        () = leading.ended.cancelled() => return Err(shard.not_leader()),
+                        () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
                     }
                 }
                 Availability::ConsumerIsFull => {
@@ -316,16 +316,16 @@ impl Consumer {
             tokio::select! {
                 biased;
                 () = freed.freed() => {}
-                () = leading.ended.cancelled() => return Err(shard.not_leader()),
+                () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
                 () = tokio::time::sleep_until(until) => return Ok(()),
             }
         }
     }
 
-    fn taker(&self) -> LeaseCandidate {
+    fn taker(&self) -> LeasingConsumer {
         let Consume { queue, consumer, .. } = &self.asked;
         let window = self.window.size.load(Ordering::Relaxed);
-        LeaseCandidate { room: self.at.room, queue: queue.clone(), consumer: consumer.clone(), take: false, window }
+        LeasingConsumer { room: self.at.room, queue: queue.clone(), consumer: consumer.clone(), take: false, window }
     }
 
     async fn lease(&self, max_items: u32, window: u32, create: bool) -> Result<(Vec<DeliveredItem>, Revision), Fault> {

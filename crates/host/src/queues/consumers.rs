@@ -43,9 +43,9 @@ struct Open {
 }
 
 /// Marks a stream as a consumer's current stream. The registration alone does not block a newer stream of the consumer.
-/// Only the guard from [`StreamRegistration::alone`] blocks the newer stream.
+/// Only the guard from [`ConsumerStreamRegistration::alone`] blocks the newer stream.
 #[derive(Debug)]
-pub struct StreamRegistration {
+pub struct ConsumerStreamRegistration {
     consumers: Arc<Consumers>,
     id: ConsumerId,
     number: u64,
@@ -56,14 +56,14 @@ pub struct StreamRegistration {
 
 impl Consumers {
     /// Registers a stream and ends the consumer's previous one.
-    pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> StreamRegistration {
+    pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> ConsumerStreamRegistration {
         self.register(&mut self.open.lock(), id, stream)
     }
 
     /// Ends the stream of a disconnected client, and registers a placeholder stream for the same consumer. By holding
     /// the placeholder's `alone` guard, the caller can make any new stream of the consumer wait. Returns `None` if the
     /// consumer already has a newer stream.
-    pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<StreamRegistration> {
+    pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<ConsumerStreamRegistration> {
         let mut open = self.open.lock();
         let is_newest = open.get(&id).is_none_or(|newest| newest.stream == stream);
         is_newest.then(|| self.register(&mut open, id, stream))
@@ -74,7 +74,7 @@ impl Consumers {
         open: &mut HashMap<ConsumerId, Open>,
         id: ConsumerId,
         stream: &str,
-    ) -> StreamRegistration {
+    ) -> ConsumerStreamRegistration {
         let number = self.next_number.fetch_add(1, Ordering::Relaxed);
         let superseded = CancellationToken::new();
         let newest = |taking| Open { number, stream: stream.to_owned(), superseded: superseded.clone(), taking };
@@ -86,11 +86,11 @@ impl Consumers {
                 taking
             }
         };
-        StreamRegistration { consumers: self.clone(), id, number, taking, superseded }
+        ConsumerStreamRegistration { consumers: self.clone(), id, number, taking, superseded }
     }
 }
 
-impl StreamRegistration {
+impl ConsumerStreamRegistration {
     /// Waits until the consumer's previous stream has stopped leasing items. This stream may lease items while it holds
     /// the returned guard.
     pub async fn alone(&self) -> OwnedMutexGuard<()> {
@@ -98,7 +98,7 @@ impl StreamRegistration {
     }
 }
 
-impl Drop for StreamRegistration {
+impl Drop for ConsumerStreamRegistration {
     fn drop(&mut self) {
         let mut open = self.consumers.open.lock();
         if open.get(&self.id).is_some_and(|newest| newest.number == self.number) {

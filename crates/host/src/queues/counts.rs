@@ -24,7 +24,7 @@ pub struct Tally {
 /// The kind of queue operation that a command performs. Applying a command consumes it, so the state machine notes the
 /// kind first, to count the command's outcome afterwards.
 #[derive(Debug, Clone, Copy)]
-pub enum QueueAction {
+pub enum QueueOperationKind {
     Send {
         items: usize,
     },
@@ -37,38 +37,40 @@ pub enum QueueAction {
     Other,
 }
 
-impl QueueAction {
+impl QueueOperationKind {
     /// Returns the kind of a queue operation. If the operation has several outcomes, the same kind describes each
     /// outcome.
     pub fn of(operation: &Operation) -> Self {
         match operation {
-            Operation::SendItems(SendItems { items, .. }) => QueueAction::Send { items: items.len() },
-            Operation::SendRun(_) => QueueAction::Send { items: 1 },
-            Operation::LeaseItems(LeaseItems { take: false, .. }) => QueueAction::Lease,
-            Operation::LeaseItems(LeaseItems { take: true, .. }) => QueueAction::Take,
-            Operation::AckDeliveries(_) => QueueAction::Ack,
-            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => QueueAction::Nack,
-            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => QueueAction::Reject,
-            _ => QueueAction::Other,
+            Operation::SendItems(SendItems { items, .. }) => QueueOperationKind::Send { items: items.len() },
+            Operation::MergedSends(_) => QueueOperationKind::Send { items: 1 },
+            Operation::LeaseItems(LeaseItems { take: false, .. }) => QueueOperationKind::Lease,
+            Operation::LeaseItems(LeaseItems { take: true, .. }) => QueueOperationKind::Take,
+            Operation::AckDeliveries(_) => QueueOperationKind::Ack,
+            Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => QueueOperationKind::Nack,
+            Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => QueueOperationKind::Reject,
+            _ => QueueOperationKind::Other,
         }
     }
 }
 
 impl Tally {
     /// Adds a command's outcome to the counts.
-    pub fn count(&mut self, action: QueueAction, outcome: &Outcome) {
+    pub fn count(&mut self, action: QueueOperationKind, outcome: &Outcome) {
         match (action, outcome) {
-            (QueueAction::Send { items }, Outcome::Sent { duplicates, .. }) => {
+            (QueueOperationKind::Send { items }, Outcome::Sent { duplicates, .. }) => {
                 self.sent += items.saturating_sub(duplicates.len()) as u64;
             }
-            (QueueAction::Lease, Outcome::Leased { deliveries, .. }) => self.delivered += deliveries.len() as u64,
-            (QueueAction::Take, Outcome::Leased { deliveries, .. }) => {
+            (QueueOperationKind::Lease, Outcome::Leased { deliveries, .. }) => {
+                self.delivered += deliveries.len() as u64
+            }
+            (QueueOperationKind::Take, Outcome::Leased { deliveries, .. }) => {
                 self.delivered += deliveries.len() as u64;
                 self.acked += deliveries.len() as u64;
             }
-            (QueueAction::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
-            (QueueAction::Nack, Outcome::Settled { results, .. }) => self.nacked += done(results),
-            (QueueAction::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
+            (QueueOperationKind::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
+            (QueueOperationKind::Nack, Outcome::Settled { results, .. }) => self.nacked += done(results),
+            (QueueOperationKind::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
             _ => {}
         }
     }
@@ -88,7 +90,7 @@ fn done(results: &[DeliveryResult]) -> u64 {
 
 /// Totals of sent, delivered, acknowledged and other items, summed over all terms in which this replica was leader.
 #[derive(Debug, Default)]
-pub struct QueueCounts {
+pub struct CumulativeQueueCounts {
     sent: AtomicU64,
     delivered: AtomicU64,
     acked: AtomicU64,
@@ -99,7 +101,7 @@ pub struct QueueCounts {
     dead_lettered: AtomicU64,
 }
 
-impl QueueCounts {
+impl CumulativeQueueCounts {
     pub fn add(&self, tally: Tally) {
         let Tally { sent, delivered, acked, nacked, rejected, ended } = tally;
         let sums = [

@@ -18,7 +18,7 @@ use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, Timestamp};
 use tokio::time::Instant;
 
 use crate::faults::{self, Fault};
-use crate::queues::availability::{Availability, LeaseCandidate};
+use crate::queues::availability::{Availability, LeasingConsumer};
 use crate::queues::consumers::ConsumerId;
 use crate::queues::stream_events;
 use crate::queues::waiters::WaitListEntry;
@@ -51,7 +51,7 @@ pub async fn receive(
 ) -> Result<v1::ReceiveItemsResponse, Fault> {
     let until = Instant::now() + request.wait;
     if request.restarted && !request.again {
-        stream_events::record_restart(shard, leading, &request.consumer_id()).await?;
+        stream_events::record_consumer_restart(shard, leading, &request.consumer_id()).await?;
     }
     let mut must_ask = request.again || matches!(request.receiver, Receiver::Request { .. });
     let taker = request.taker();
@@ -62,7 +62,7 @@ pub async fn receive(
         if must_ask || matches!(availability, Availability::Some { .. }) {
             let leased = lease(leading, &request).await?;
             if !leased.0.is_empty() {
-                update_wakeup_after_lease(shard, &taker, &mut place)?;
+                wake_next_waiter_on_drop_if_items_remain(shard, &taker, &mut place)?;
                 return response(leased, leading.time.stamp());
             }
             must_ask = false;
@@ -85,12 +85,12 @@ pub async fn receive(
         if availability == Availability::OnlySuspects {
             place.forward_wakeup();
         } else {
-            place.mark_queue_empty();
+            place.record_queue_found_empty();
         }
         tokio::select! {
             biased;
             () = place.woken() => {}
-            () = leading.ended.cancelled() => return Err(shard.not_leader()),
+            () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
             () = tokio::time::sleep_until(until) => return empty(shard, leading, &request, &taker, place).await,
         }
     }
@@ -100,7 +100,7 @@ pub async fn receive(
 pub async fn freed(
     shard: &Shard,
     leading: &LeaderState,
-    taker: &LeaseCandidate,
+    taker: &LeasingConsumer,
     until: Instant,
 ) -> Result<bool, Fault> {
     loop {
@@ -112,7 +112,7 @@ pub async fn freed(
         tokio::select! {
             biased;
             () = full.freed() => {}
-            () = leading.ended.cancelled() => return Err(shard.not_leader()),
+            () = leading.ended.cancelled() => return Err(shard.not_leader_error()),
             () = tokio::time::sleep_until(until) => return Ok(false),
         }
     }
@@ -125,7 +125,7 @@ async fn empty(
     shard: &Shard,
     leading: &LeaderState,
     request: &Receive,
-    taker: &LeaseCandidate,
+    taker: &LeasingConsumer,
     mut place: WaitListEntry<'_>,
 ) -> Result<v1::ReceiveItemsResponse, Fault> {
     shard.read_barrier().await?;
@@ -135,7 +135,7 @@ async fn empty(
             (Vec::new(), shard.room_revision(request.room)?)
         }
     };
-    update_wakeup_after_lease(shard, taker, &mut place)?;
+    wake_next_waiter_on_drop_if_items_remain(shard, taker, &mut place)?;
     response(leased, leading.time.stamp())
 }
 
@@ -144,9 +144,9 @@ async fn empty(
 ///
 /// A needless wake-up could break the first-come-first-served order. A woken waiter is out of the wait list until its
 /// task runs, and a later waiter could take newly sent items in that interval.
-pub fn update_wakeup_after_lease(
+pub fn wake_next_waiter_on_drop_if_items_remain(
     shard: &Shard,
-    taker: &LeaseCandidate,
+    taker: &LeasingConsumer,
     place: &mut WaitListEntry<'_>,
 ) -> Result<(), Fault> {
     match taker.availability(shard)? {
@@ -154,7 +154,7 @@ pub fn update_wakeup_after_lease(
         Availability::Some { .. } | Availability::OnlySuspects | Availability::ConsumerIsFull => {
             place.wake_next_waiter_on_drop()
         }
-        Availability::Nothing => place.mark_queue_empty(),
+        Availability::Nothing => place.record_queue_found_empty(),
     }
     Ok(())
 }
@@ -169,8 +169,8 @@ impl Receive {
         }
     }
 
-    fn taker(&self) -> LeaseCandidate {
-        LeaseCandidate {
+    fn taker(&self) -> LeasingConsumer {
+        LeasingConsumer {
             room: self.room,
             queue: self.queue.clone(),
             consumer: self.consumer.clone(),
@@ -203,7 +203,7 @@ pub async fn propose_lease(
     operation: Operation,
 ) -> Result<(Vec<DeliveredItem>, Revision), Fault> {
     let origin = Origin::Call { participant };
-    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
+    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
         Outcome::Leased { deliveries, revision } => {
             if !deliveries.is_empty() {
                 reached(Point::LeaseCommitted);

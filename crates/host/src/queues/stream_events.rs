@@ -12,7 +12,7 @@
 //! receives the same deliveries again, with unchanged attempt numbers.
 
 use conclave_room::operation::RecordStreamEvent;
-use conclave_room::{Command, Operation, Origin, Outcome, StreamEvent, read};
+use conclave_room::{Command, ConsumerStreamEvent, Operation, Origin, Outcome, read};
 use conclave_room_wire::refusal::refused;
 use conclave_types::FeatureLevel;
 
@@ -32,7 +32,7 @@ pub async fn record_stream_start(
     id: &ConsumerId,
     is_resumed: bool,
 ) -> Result<(), Fault> {
-    let event = if is_resumed { StreamEvent::Resumed } else { StreamEvent::Started };
+    let event = if is_resumed { ConsumerStreamEvent::Resumed } else { ConsumerStreamEvent::Started };
     while shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
         let has_more = record(leading, id, event).await?;
         if !has_more {
@@ -54,15 +54,15 @@ pub async fn record_disconnect(
     }
     if let Some(placeholder) = leading.consumers.replace(id.clone(), stream) {
         let _guard = placeholder.alone().await;
-        record(leading, &id, StreamEvent::Disconnected).await?;
+        record(leading, &id, ConsumerStreamEvent::Disconnected).await?;
     }
     Ok(())
 }
 
 /// Records the restart of a consumer that uses `ReceiveItems` calls instead of a delivery stream.
-pub async fn record_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerId) -> Result<(), Fault> {
+pub async fn record_consumer_restart(shard: &Shard, leading: &LeaderState, id: &ConsumerId) -> Result<(), Fault> {
     if shard.feature_level() >= LEVEL && holds_deliveries(shard, id)? {
-        record(leading, id, StreamEvent::Disconnected).await?;
+        record(leading, id, ConsumerStreamEvent::Disconnected).await?;
     }
     record_stream_start(shard, leading, id, false).await
 }
@@ -75,11 +75,11 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
 /// Proposes a command that records the stream's start, resumption or disconnect. One command can end only a limited
 /// number of the consumer's leases. Returns true if leases remain, in which case the caller must propose the command
 /// again.
-async fn record(leading: &LeaderState, id: &ConsumerId, event: StreamEvent) -> Result<bool, Fault> {
+async fn record(leading: &LeaderState, id: &ConsumerId, event: ConsumerStreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };
     let operation = Operation::RecordStreamEvent(RecordStreamEvent { room, queue, consumer: name, participant, event });
-    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
+    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
         Outcome::Advanced { more } => Ok(more),
         Outcome::Refused(refusal) => Err(refused(refusal)),
         other => Err(faults::unexpected_outcome("consume", &other)),

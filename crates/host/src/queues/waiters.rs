@@ -105,7 +105,7 @@ impl Waiters {
 
     /// Wakes the calls and streams that wait for this consumer to hold fewer deliveries. Called after one of the
     /// consumer's deliveries ended.
-    pub fn wake_consumer(&self, room: RoomUid, queue: QueueName, consumer: String) {
+    pub fn wake_consumer_with_free_delivery_slot(&self, room: RoomUid, queue: QueueName, consumer: String) {
         let full = self.full.lock();
         if !full.is_empty()
             && let Some(notify) = full.get(&(room, queue, consumer))
@@ -115,12 +115,12 @@ impl Waiters {
     }
 
     /// Wakes the first waiter in a queue's wait list.
-    pub fn wake_one(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_from(room, queue, 0);
+    pub fn wake_first_waiter(&self, room: RoomUid, queue: &QueueName) {
+        self.wake_first_waiter_from_ticket(room, queue, 0);
     }
 
     /// Wakes the first waiter whose ticket is `lowest` or higher. Tickets number the waiters in order of arrival.
-    fn wake_from(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
+    fn wake_first_waiter_from_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
         let Some(waiting) = queues.get_mut(&key) else { return };
@@ -136,21 +136,21 @@ impl Waiters {
 
     /// Wakes the queue's consumers that wait because they hold their maximum number of deliveries. Called after the
     /// queue's limit on deliveries per consumer was raised.
-    pub fn wake_consumers_at_limit(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_consumers_at_limit_in(|of, name| of == room && name == queue);
+    pub fn wake_consumers_at_delivery_limit(&self, room: RoomUid, queue: &QueueName) {
+        self.wake_consumers_at_delivery_limit_in_matching_queues(|of, name| of == room && name == queue);
     }
 
     /// Wakes all waiters of a deleted queue.
-    pub fn wake_queue(&self, room: RoomUid, queue: &QueueName) {
-        self.wake_all(|of, name| of == room && name == queue);
+    pub fn wake_all_waiters_of_queue(&self, room: RoomUid, queue: &QueueName) {
+        self.wake_all_waiters_of_matching_queues(|of, name| of == room && name == queue);
     }
 
     /// Wakes all waiters of a deleted room.
-    pub fn wake_room(&self, room: RoomUid) {
-        self.wake_all(|of, _| of == room);
+    pub fn wake_all_waiters_of_room(&self, room: RoomUid) {
+        self.wake_all_waiters_of_matching_queues(|of, _| of == room);
     }
 
-    fn wake_all(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
+    fn wake_all_waiters_of_matching_queues(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
         self.queues.lock().retain(|(room, queue), waiting| {
             let is_woken = which(*room, queue);
             if is_woken {
@@ -161,10 +161,10 @@ impl Waiters {
             }
             !is_woken
         });
-        self.wake_consumers_at_limit_in(which);
+        self.wake_consumers_at_delivery_limit_in_matching_queues(which);
     }
 
-    fn wake_consumers_at_limit_in(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
+    fn wake_consumers_at_delivery_limit_in_matching_queues(&self, which: impl Fn(RoomUid, &QueueName) -> bool) {
         let full = self.full.lock();
         full.iter().filter(|((room, queue, _), _)| which(*room, queue)).for_each(|(_, notify)| notify.notify_waiters());
     }
@@ -228,7 +228,7 @@ impl WaitListEntry<'_> {
     }
 
     /// Records that this waiter found the queue empty, so that dropping this entry does not wake the next waiter.
-    pub fn mark_queue_empty(&mut self) {
+    pub fn record_queue_found_empty(&mut self) {
         self.holds_wake = false;
     }
 
@@ -236,7 +236,7 @@ impl WaitListEntry<'_> {
     /// in the list.
     pub fn forward_wakeup(&mut self) {
         if std::mem::take(&mut self.holds_wake) {
-            self.waiters.wake_from(self.room, &self.queue, self.ticket + 1);
+            self.waiters.wake_first_waiter_from_ticket(self.room, &self.queue, self.ticket + 1);
         }
     }
 
@@ -255,7 +255,7 @@ impl Drop for WaitListEntry<'_> {
         self.waiters.counts.places.fetch_sub(1, Ordering::Relaxed);
         self.waiters.leave(self.room, &self.queue, self.ticket);
         if self.holds_wake || self.woken.try_recv().is_ok() {
-            self.waiters.wake_one(self.room, &self.queue);
+            self.waiters.wake_first_waiter(self.room, &self.queue);
         }
     }
 }
@@ -283,7 +283,7 @@ mod tests {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(!is_woken(&mut second));
         assert!(is_woken(&mut first));
     }
@@ -293,10 +293,10 @@ mod tests {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut first));
-        first.mark_queue_empty();
-        waiters.wake_one(room(), &queue());
+        first.record_queue_found_empty();
+        waiters.wake_first_waiter(room(), &queue());
         assert!(!is_woken(&mut second));
         assert!(is_woken(&mut first));
     }
@@ -306,7 +306,7 @@ mod tests {
         let waiters = Waiters::default();
         drop(waiters.join(room(), &queue()));
         let mut second = waiters.join(room(), &queue());
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut second));
     }
 
@@ -316,7 +316,7 @@ mod tests {
         let unaware = waiters.join(room(), &queue());
         let mut aware = waiters.join(room(), &queue());
         let mut last = waiters.join(room(), &queue());
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         drop(unaware);
         assert!(is_woken(&mut aware));
         drop(aware);
@@ -328,9 +328,9 @@ mod tests {
         let waiters = Waiters::default();
         let mut first = waiters.join(room(), &queue());
         let mut second = waiters.join(room(), &queue());
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut first));
-        first.mark_queue_empty();
+        first.record_queue_found_empty();
         drop(first);
         assert!(!is_woken(&mut second));
     }
@@ -349,7 +349,7 @@ mod tests {
     fn waiter_that_cannot_take_items_wakes_the_next_waiter_and_keeps_its_position() {
         let waiters = Waiters::default();
         let mut places = [0, 1, 2].map(|_| waiters.join(room(), &queue()));
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut places[0]));
         places[0].forward_wakeup();
         assert!(is_woken(&mut places[1]));
@@ -357,7 +357,7 @@ mod tests {
         assert!(is_woken(&mut places[2]));
         places[2].forward_wakeup();
         assert!(!places.iter_mut().any(is_woken), "no waiter is behind the last one");
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut places[0]));
     }
 
@@ -366,14 +366,14 @@ mod tests {
         let waiters = Waiters::default();
         let mut full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
         assert!(full.freed().now_or_never().is_none());
-        waiters.wake_consumer(room(), queue(), "another".into());
+        waiters.wake_consumer_with_free_delivery_slot(room(), queue(), "another".into());
         assert!(full.freed().now_or_never().is_none());
-        waiters.wake_consumer(room(), queue(), "worker".into());
+        waiters.wake_consumer_with_free_delivery_slot(room(), queue(), "worker".into());
         assert!(full.freed().now_or_never().is_some());
         drop(full);
         assert!(waiters.full.lock().is_empty(), "nothing is kept for who is gone");
         let mut early = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
-        waiters.wake_consumer(room(), queue(), "worker".into());
+        waiters.wake_consumer_with_free_delivery_slot(room(), queue(), "worker".into());
         assert!(early.freed().now_or_never().is_some(), "what came between the look and the wait is not missed");
     }
 
@@ -384,7 +384,7 @@ mod tests {
         let mut places = [waiters.join(room(), &queue()), waiters.join(room(), &queue())];
         let mut other = waiters.join(elsewhere, &queue());
         let mut full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
-        waiters.wake_room(room());
+        waiters.wake_all_waiters_of_room(room());
         assert!(places.iter_mut().all(is_woken));
         assert!(full.freed().now_or_never().is_some());
         assert!(!is_woken(&mut other));
@@ -398,10 +398,10 @@ mod tests {
         let mut full = ["one", "two"].map(|consumer| waiters.watch_for_free_delivery_slot(room(), &queue(), consumer));
         let (mut elsewhere, mut full_elsewhere) =
             (waiters.join(room(), &other), waiters.watch_for_free_delivery_slot(room(), &other, "one"));
-        waiters.wake_consumers_at_limit(room(), &queue());
+        waiters.wake_consumers_at_delivery_limit(room(), &queue());
         assert!(full.iter_mut().all(|full| full.freed().now_or_never().is_some()));
         assert!(!places.iter_mut().any(is_woken));
-        waiters.wake_queue(room(), &queue());
+        waiters.wake_all_waiters_of_queue(room(), &queue());
         assert!(places.iter_mut().all(is_woken));
         assert!(!is_woken(&mut elsewhere) && full_elsewhere.freed().now_or_never().is_none());
     }
@@ -430,7 +430,7 @@ mod tests {
         let waiters = Waiters::default();
         let mut place = waiters.join(room(), &queue());
         let full = waiters.watch_for_free_delivery_slot(room(), &queue(), "worker");
-        waiters.wake_one(room(), &queue());
+        waiters.wake_first_waiter(room(), &queue());
         assert!(is_woken(&mut place));
         assert_eq!(waiters.counts(), (1, 1));
         drop((place, full));

@@ -51,7 +51,7 @@ impl LeaderClock {
 
     /// Returns the timestamp for an entry proposed now, when no other voter's clock is known. The timestamp advances by
     /// the elapsed monotonic time, with no correction.
-    pub fn stamp_without_peer_clocks(&mut self, monotonic: Duration) -> Timestamp {
+    pub fn timestamp_without_peer_clocks(&mut self, monotonic: Duration) -> Timestamp {
         self.advance(monotonic, |_| 0)
     }
 

@@ -99,7 +99,7 @@ impl LeaderState {
             ended: CancellationToken::new(),
         });
         tasks.spawn(proposing.run(group, term, leading.time.clone(), level, instruments, leading.ended.clone()));
-        tasks.spawn(run_timer(leading.clone(), next_due));
+        tasks.spawn(run_deadline_timer(leading.clone(), next_due));
         let own = leading.clone();
         tasks.spawn(async move { own.ended.run_until_cancelled(own.presence.run(&own.hub)).await });
         let own = leading.clone();
@@ -120,13 +120,15 @@ impl LeaderState {
         let mut changed = Vec::new();
         for effect in effects {
             match effect {
-                Effect::QueueReady { room, queue } => self.waiters.wake_one(room, &queue),
-                Effect::ConsumerFreed { room, queue, consumer } => self.waiters.wake_consumer(room, queue, consumer),
-                Effect::ConsumersFreed { room, queue } => self.waiters.wake_consumers_at_limit(room, &queue),
-                Effect::QueueDeleted { room, queue } => self.waiters.wake_queue(room, &queue),
+                Effect::QueueReady { room, queue } => self.waiters.wake_first_waiter(room, &queue),
+                Effect::ConsumerFreed { room, queue, consumer } => {
+                    self.waiters.wake_consumer_with_free_delivery_slot(room, queue, consumer)
+                }
+                Effect::ConsumersFreed { room, queue } => self.waiters.wake_consumers_at_delivery_limit(room, &queue),
+                Effect::QueueDeleted { room, queue } => self.waiters.wake_all_waiters_of_queue(room, &queue),
                 Effect::Changed(change) => {
                     if let ChangeKind::EntryChanged { key, .. } = &change.kind {
-                        self.turns.entry_changed(change.room, key);
+                        self.turns.end_turn_after_entry_change(change.room, key);
                     }
                     changed.push(change);
                 }
@@ -134,7 +136,7 @@ impl LeaderState {
                 Effect::RoomDeleted { room } => {
                     self.streams.end_room(room);
                     self.hub.end_room(room);
-                    self.waiters.wake_room(room);
+                    self.waiters.wake_all_waiters_of_room(room);
                     self.presence.forget_room(room);
                     self.awareness.forget_room(room);
                 }
@@ -148,7 +150,7 @@ impl LeaderState {
 
 /// Proposes an `Advance` command, which handles expired deadlines, whenever the shard's earliest deadline is reached.
 /// On a shard without deadlines, this task never wakes and writes nothing.
-async fn run_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Option<Timestamp>>) {
+async fn run_deadline_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Option<Timestamp>>) {
     loop {
         let due = *next_due.borrow_and_update();
         let reached = async {
@@ -164,7 +166,7 @@ async fn run_timer(leading: Arc<LeaderState>, mut next_due: watch::Receiver<Opti
             // case, propose nothing and wait again.
             () = reached => if due.is_some_and(|due| due <= leading.time.stamp()) {
                 let operation = Operation::Advance(Advance { limit: ADVANCE_LIMIT });
-                if let Err(reason) = leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await {
+                if let Err(reason) = leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await {
                     debug!(%reason, "cannot propose Advance; the next leader will handle expired deadlines");
                     return;
                 }

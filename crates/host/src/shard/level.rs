@@ -43,7 +43,7 @@ mod tests {
 
     use super::*;
 
-    fn level_of_cluster(feature_level: FeatureLevel) -> ClusterFeatureLevel {
+    fn cluster_at_feature_level(feature_level: FeatureLevel) -> ClusterFeatureLevel {
         let table = ClusterTable {
             cluster: ClusterUuid([9; 16]),
             revision: TableRevision(1),
@@ -65,7 +65,7 @@ mod tests {
         let later = FeatureLevel(FeatureLevel::LATEST.0 + 1);
         let rows = [(FeatureLevel::FIRST, FeatureLevel::FIRST), (later, FeatureLevel::LATEST)];
         for (of_cluster, expected) in rows {
-            assert_eq!(level_of_cluster(of_cluster).now(), expected);
+            assert_eq!(cluster_at_feature_level(of_cluster).now(), expected);
         }
         assert_eq!(ClusterFeatureLevel::of(watch::channel(None).1).now(), FeatureLevel::FIRST, "no table yet");
     }

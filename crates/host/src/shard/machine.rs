@@ -14,7 +14,9 @@ use bytes::Bytes;
 use conclave_faults::{Bug, planted};
 use conclave_raft::{Committed, Reply, StateMachine, StateMachineError};
 use conclave_room::operation::AckDeliveries;
-use conclave_room::{Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, writes_change_timers};
+use conclave_room::{
+    Applied, Batch, Command, Effect, Operation, TableError, TableReads, Warm, writes_add_or_remove_timers,
+};
 use conclave_room_wire::log::decode_batch;
 use conclave_storage::{Engine, EngineError, Family, WriteBatch};
 use conclave_telemetry::instruments::HostInstruments;
@@ -25,12 +27,12 @@ use tracing::error;
 
 use crate::documents::edited::Edited;
 use crate::documents::marks::Marks;
-use crate::queues::counts::{QueueAction, QueueCounts, Tally};
+use crate::queues::counts::{CumulativeQueueCounts, QueueOperationKind, Tally};
 use crate::shard::leadership::LeaderState;
 use crate::shard::tables::EngineTables;
 
 /// State shared between the state machine and the rest of its shard.
-pub struct MachineSignals {
+pub struct SharedShardState {
     /// The leader state, if this replica is the leader.
     pub leading: RwLock<Option<Arc<LeaderState>>>,
     /// The shard's earliest stored deadline, for example the end of a lease.
@@ -40,28 +42,28 @@ pub struct MachineSignals {
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,
     /// Totals of the queue items that this replica handled while it was leader.
-    pub queues: QueueCounts,
+    pub queues: CumulativeQueueCounts,
     pub instruments: Arc<HostInstruments>,
 }
 
-impl Default for MachineSignals {
+impl Default for SharedShardState {
     fn default() -> Self {
-        MachineSignals {
+        SharedShardState {
             leading: RwLock::new(None),
             next_due: watch::channel(None).0,
             marks: Marks::default(),
             edited: Edited::default(),
-            queues: QueueCounts::default(),
+            queues: CumulativeQueueCounts::default(),
             instruments: Arc::default(),
         }
     }
 }
 
-impl MachineSignals {
+impl SharedShardState {
     /// Reads the shard's earliest deadline, and notifies the leader's timer task if the deadline changed. The read
     /// happens under the lock of the `next_due` channel, so a concurrent caller cannot overwrite the result with an
     /// outdated deadline.
-    pub fn publish_next_due(&self, group: GroupId, engine: &dyn Engine) {
+    pub fn publish_earliest_deadline(&self, group: GroupId, engine: &dyn Engine) {
         self.next_due.send_if_modified(|present| match conclave_room::next_due(group, &EngineTables(engine)) {
             Ok(due) => std::mem::replace(present, due) != due,
             Err(reason) => {
@@ -75,14 +77,14 @@ impl MachineSignals {
 pub struct ShardMachine {
     group: GroupId,
     engine: Arc<dyn Engine>,
-    signals: Arc<MachineSignals>,
+    signals: Arc<SharedShardState>,
     /// Notifications (effects) that the last applied entries produced, kept until `written` handles them.
     effects: Vec<Effect>,
     /// Item counts of the last applied entries, not yet added to the metrics.
     tally: Tally,
     /// The kind of queue operation of each command in the entry being applied. This is a field, not a local variable,
     /// only to reuse the allocation.
-    actions: Vec<QueueAction>,
+    actions: Vec<QueueOperationKind>,
     /// Cache of the records that were decoded while the previous batch of entries was applied. The cache never becomes
     /// outdated: only this state machine changes those records, and `replaced` clears the cache when the whole state is
     /// replaced.
@@ -92,7 +94,7 @@ pub struct ShardMachine {
 }
 
 impl ShardMachine {
-    pub fn new(group: GroupId, engine: Arc<dyn Engine>, signals: Arc<MachineSignals>) -> Self {
+    pub fn new(group: GroupId, engine: Arc<dyn Engine>, signals: Arc<SharedShardState>) -> Self {
         ShardMachine {
             group,
             engine,
@@ -105,8 +107,8 @@ impl ShardMachine {
         }
     }
 
-    fn publish_next_due(&self) {
-        self.signals.publish_next_due(self.group, &*self.engine);
+    fn publish_earliest_deadline(&self) {
+        self.signals.publish_earliest_deadline(self.group, &*self.engine);
     }
 }
 
@@ -125,7 +127,8 @@ impl StateMachine for ShardMachine {
             }
             self.actions.clear();
             if is_counted {
-                let actions = |command: &Command| repeat_n(QueueAction::of(&command.operation), command.outcomes());
+                let actions =
+                    |command: &Command| repeat_n(QueueOperationKind::of(&command.operation), command.outcomes());
                 self.actions.extend(commands.iter().flat_map(actions));
             }
             let applied = if entry.awaited { batch.apply(stamp, commands) } else { batch.follow(stamp, commands) };
@@ -139,7 +142,7 @@ impl StateMachine for ShardMachine {
         }
         let (changed, warm) = batch.finish();
         self.warm = warm;
-        self.due_changed |= writes_change_timers(self.group, &changed);
+        self.due_changed |= writes_add_or_remove_timers(self.group, &changed);
         writes.reserve(changed.iter().map(|(key, value)| (key.len(), value.as_ref().map_or(0, Bytes::len))));
         for (key, value) in changed {
             match value {
@@ -161,7 +164,7 @@ impl StateMachine for ShardMachine {
             leading.run(effects);
             // Only a leader needs to know the earliest deadline. A follower reads it when it becomes leader.
             if std::mem::take(&mut self.due_changed) {
-                self.publish_next_due();
+                self.publish_earliest_deadline();
             }
         }
     }
@@ -170,7 +173,7 @@ impl StateMachine for ShardMachine {
         self.effects.clear();
         self.tally = Tally::default();
         self.warm = Warm::default();
-        self.signals.marks.request_sweep();
+        self.signals.marks.request_scan_for_leftover_data();
         Ok(())
     }
 }
@@ -182,7 +185,7 @@ fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> R
         return Ok(());
     };
     for delivery in deliveries {
-        let attempt = conclave_room::read::attempt_in_flight(tables, group, *room, queue, delivery.item)?;
+        let attempt = conclave_room::read::attempt_number_if_in_flight(tables, group, *room, queue, delivery.item)?;
         delivery.attempt = attempt.unwrap_or(delivery.attempt);
     }
     Ok(())
@@ -219,7 +222,7 @@ mod tests {
     impl Replica {
         fn new() -> Self {
             let engine = Arc::new(MemoryEngine::new());
-            let machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(MachineSignals::default()));
+            let machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(SharedShardState::default()));
             let mut replica = Replica { engine, machine, index: 0 };
             let (project, room) = ("acme".parse().unwrap(), "lab".parse().unwrap());
             let (metadata, annotations) = (BTreeMap::new(), BTreeMap::new());

@@ -75,9 +75,9 @@ struct Proposal {
 }
 
 impl Proposal {
-    fn has_send(&self) -> bool {
+    fn contains_queue_send(&self) -> bool {
         let mut operations = self.commands.iter().map(|command| &command.operation);
-        operations.any(|operation| matches!(operation, Operation::SendItems(_) | Operation::SendRun(_)))
+        operations.any(|operation| matches!(operation, Operation::SendItems(_) | Operation::MergedSends(_)))
     }
 
     fn has_only_leases_and_acks(&self) -> bool {
@@ -124,21 +124,22 @@ impl Proposer {
             TryAcquireError::Closed => ProposalFailure::NotLeader,
         })?;
         let outcomes = command.outcomes();
-        let mut outcomes = outcome_of(self.send(vec![command], outcomes, room, Passage::for_current_span())?).await?;
+        let mut outcomes =
+            wait_for_outcomes(self.send(vec![command], outcomes, room, Passage::for_current_span())?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Queues a command and waits for its outcome. Unlike [`Proposer::propose`], waits if the proposal queue is full,
     /// and applies no write throttling. Used for the host's own commands and for commands that a session waits for.
-    pub async fn propose_when_ready(&self, command: Command) -> Result<Outcome, ProposalFailure> {
-        let mut outcomes = outcome_of(self.queue(vec![command], Passage::for_current_span()).await?).await?;
+    pub async fn propose_waiting_for_capacity(&self, command: Command) -> Result<Outcome, ProposalFailure> {
+        let mut outcomes = wait_for_outcomes(self.queue(vec![command], Passage::for_current_span()).await?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
     /// Returns how long the host should stop reading frames from a session that has just queued `bytes`. The pause
     /// throttles the session while RocksDB is behind with flushes and compactions.
-    pub fn pause_after(&self, bytes: usize) -> Duration {
-        self.write_throttle.pause_after(bytes)
+    pub fn session_pause_after_write(&self, bytes: usize) -> Duration {
+        self.write_throttle.session_pause_after_write(bytes)
     }
 
     fn send(
@@ -157,7 +158,7 @@ impl Proposer {
 
 /// Waits for the outcomes of queued commands. Fails with `NotLeader` if the proposal queue closed first, because
 /// commands that were still queued never reached the log.
-pub async fn outcome_of(outcomes: Outcomes) -> Result<Vec<Outcome>, ProposalFailure> {
+pub async fn wait_for_outcomes(outcomes: Outcomes) -> Result<Vec<Outcome>, ProposalFailure> {
     outcomes.await.unwrap_or(Err(ProposalFailure::NotLeader))
 }
 
@@ -185,12 +186,12 @@ impl ProposerLoop {
         loop {
             let may_begin = match under_way.len() {
                 0 => !gathered.is_empty(),
-                others => others < ENTRIES_UNDER_WAY && gathered.is_enough_for_second_entry(),
+                others => others < ENTRIES_UNDER_WAY && gathered.has_enough_to_start_second_log_entry(),
             };
-            let may_wait = may_begin && gathered.may_wait_for_send();
-            let wait_until = may_wait.then(|| anticipation.wait_until(Instant::now())).flatten();
+            let may_wait = may_begin && gathered.may_delay_entry_for_expected_send();
+            let wait_until = may_wait.then(|| anticipation.deadline_for_expected_send(Instant::now())).flatten();
             if may_begin && wait_until.is_none() {
-                anticipation.entry_begun();
+                anticipation.record_log_entry_proposed();
                 let stamp = Stamp { time: time.stamp(), level: level.now() };
                 let Some(entry) = begin(&group, term, stamp, &instruments, gathered.take()).await else { break };
                 under_way.push_back(entry.end(&instruments));
@@ -201,20 +202,20 @@ impl ProposerLoop {
                 () = ended.cancelled() => break,
                 Some(took) = under_way.next(), if !under_way.is_empty() => {
                     let Some(took) = took else { break };
-                    anticipation.entry_ended(took);
+                    anticipation.record_log_entry_latency(took);
                 }
                 proposal = self.proposals.recv(), if !gathered.is_full() => {
                     let Some(proposal) = proposal else { break };
-                    let mut has_send = proposal.has_send();
+                    let mut has_send = proposal.contains_queue_send();
                     gathered.add(proposal);
                     while !gathered.is_full()
                         && let Ok(next) = self.proposals.try_recv()
                     {
-                        has_send |= next.has_send();
+                        has_send |= next.contains_queue_send();
                         gathered.add(next);
                     }
                     if has_send {
-                        anticipation.send_arrived(Instant::now());
+                        anticipation.record_send_arrival(Instant::now());
                     }
                 }
                 // `select!` evaluates a branch's expression even if the branch is disabled. The `async` block avoids
@@ -254,14 +255,14 @@ impl Gathered {
     }
 
     /// True if enough commands or bytes are collected to start a second log entry while the first is still in flight.
-    fn is_enough_for_second_entry(&self) -> bool {
+    fn has_enough_to_start_second_log_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
 
     /// True if the next log entry is small and holds only queue leases and acks. The proposer may hold such an entry
     /// back briefly, so that an expected send can share the entry.
-    fn may_wait_for_send(&self) -> bool {
-        !self.is_enough_for_second_entry()
+    fn may_delay_entry_for_expected_send(&self) -> bool {
+        !self.has_enough_to_start_second_log_entry()
             && !self.is_full()
             && self.proposals.iter().all(Proposal::has_only_leases_and_acks)
     }
@@ -336,7 +337,7 @@ impl Entry {
             Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
                 Ok(outcomes) => {
                     let took = self.begun.elapsed();
-                    instruments.entry_duration.record_time(took);
+                    instruments.entry_duration.record_duration(took);
                     answer(self.waiting, *outcomes);
                     Some(took)
                 }
@@ -426,9 +427,9 @@ mod tests {
     fn log_entry_is_filled_up_to_its_command_limit_without_splitting_a_proposal() {
         let mut gathered = Gathered::default();
         gathered.add(proposal(SECOND_ENTRY_COMMANDS - 1));
-        assert!(!gathered.is_enough_for_second_entry() && !gathered.is_full());
+        assert!(!gathered.has_enough_to_start_second_log_entry() && !gathered.is_full());
         gathered.add(proposal(1));
-        assert!(gathered.is_enough_for_second_entry() && !gathered.is_full());
+        assert!(gathered.has_enough_to_start_second_log_entry() && !gathered.is_full());
         gathered.add(proposal(MAX_BATCH_COMMANDS - SECOND_ENTRY_COMMANDS - 1));
         gathered.add(proposal(2));
         assert!(gathered.is_full(), "the last would be one too many");
@@ -452,7 +453,7 @@ mod tests {
         let may_wait = |proposals: Vec<Proposal>| {
             let mut gathered = Gathered::default();
             proposals.into_iter().for_each(|proposal| gathered.add(proposal));
-            gathered.may_wait_for_send()
+            gathered.may_delay_entry_for_expected_send()
         };
         assert!(may_wait(vec![acks(1), acks(2)]));
         assert!(!may_wait(vec![acks(1), proposal(1)]));

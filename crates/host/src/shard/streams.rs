@@ -9,7 +9,7 @@ use tokio::sync::watch;
 
 /// Reason why the host ends a session stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum EndReason {
+pub enum SessionStreamEndReason {
     /// A newer stream of the same session exists.
     Superseded,
     RoomDeleted,
@@ -19,7 +19,7 @@ pub enum EndReason {
 struct Attached {
     room: RoomUid,
     attachment: AttachmentNumber,
-    end: watch::Sender<Option<EndReason>>,
+    end: watch::Sender<Option<SessionStreamEndReason>>,
 }
 
 #[derive(Debug, Default)]
@@ -35,17 +35,17 @@ impl Streams {
         session: SessionId,
         room: RoomUid,
         attachment: AttachmentNumber,
-    ) -> watch::Receiver<Option<EndReason>> {
+    ) -> watch::Receiver<Option<SessionStreamEndReason>> {
         let (end, ended) = watch::channel(None);
         let mut attached = self.attached.lock();
         match attached.get(&session) {
             Some(present) if present.attachment > attachment => {
-                end.send_replace(Some(EndReason::Superseded));
+                end.send_replace(Some(SessionStreamEndReason::Superseded));
             }
             _ => {
                 let older = attached.insert(session, Attached { room, attachment, end });
                 if let Some(older) = older {
-                    older.end.send_replace(Some(EndReason::Superseded));
+                    older.end.send_replace(Some(SessionStreamEndReason::Superseded));
                 }
             }
         }
@@ -69,7 +69,7 @@ impl Streams {
         if attached.get(&session).is_some_and(|present| present.attachment < attachment)
             && let Some(older) = attached.remove(&session)
         {
-            older.end.send_replace(Some(EndReason::Superseded));
+            older.end.send_replace(Some(SessionStreamEndReason::Superseded));
         }
     }
 
@@ -78,7 +78,7 @@ impl Streams {
         self.attached.lock().retain(|_, stream| {
             let stays = stream.room != room;
             if !stays {
-                stream.end.send_replace(Some(EndReason::RoomDeleted));
+                stream.end.send_replace(Some(SessionStreamEndReason::RoomDeleted));
             }
             stays
         });
@@ -98,7 +98,7 @@ mod tests {
         let streams = Streams::default();
         let older = streams.join(SESSION, ROOM, AttachmentNumber(1));
         let newer = streams.join(SESSION, ROOM, AttachmentNumber(2));
-        assert_eq!(*older.borrow(), Some(EndReason::Superseded));
+        assert_eq!(*older.borrow(), Some(SessionStreamEndReason::Superseded));
         assert_eq!(*newer.borrow(), None);
     }
 
@@ -107,7 +107,7 @@ mod tests {
         let streams = Streams::default();
         let newer = streams.join(SESSION, ROOM, AttachmentNumber(2));
         let older = streams.join(SESSION, ROOM, AttachmentNumber(1));
-        assert_eq!(*older.borrow(), Some(EndReason::Superseded));
+        assert_eq!(*older.borrow(), Some(SessionStreamEndReason::Superseded));
         assert_eq!(*newer.borrow(), None);
     }
 
@@ -118,7 +118,7 @@ mod tests {
         streams.supersede(SESSION, AttachmentNumber(2));
         assert_eq!(*stream.borrow(), None);
         streams.supersede(SESSION, AttachmentNumber(3));
-        assert_eq!(*stream.borrow(), Some(EndReason::Superseded));
+        assert_eq!(*stream.borrow(), Some(SessionStreamEndReason::Superseded));
     }
 
     #[test]
@@ -145,7 +145,7 @@ mod tests {
         let gone = streams.join(SESSION, ROOM, AttachmentNumber(1));
         let stays = streams.join(SessionId([2; 16]), other_room, AttachmentNumber(1));
         streams.end_room(ROOM);
-        assert_eq!(*gone.borrow(), Some(EndReason::RoomDeleted));
+        assert_eq!(*gone.borrow(), Some(SessionStreamEndReason::RoomDeleted));
         assert_eq!(*stays.borrow(), None);
     }
 }

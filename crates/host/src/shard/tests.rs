@@ -70,7 +70,8 @@ async fn propose_until(shard: &Shard, wanted: impl Fn(&Result<Outcome, ProposalF
         loop {
             if let Ok(leading) = shard.leading() {
                 let operation = Operation::Advance(Advance { limit: 1 });
-                let outcome = leading.proposer.propose_when_ready(Command { origin: Origin::Host, operation }).await;
+                let outcome =
+                    leading.proposer.propose_waiting_for_capacity(Command { origin: Origin::Host, operation }).await;
                 if wanted(&outcome) {
                     return;
                 }

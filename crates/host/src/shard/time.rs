@@ -45,7 +45,7 @@ impl ShardTime {
         let monotonic = self.clock.monotonic();
         let mut leader = self.leader.lock();
         if others.is_empty() {
-            leader.stamp_without_peer_clocks(monotonic)
+            leader.timestamp_without_peer_clocks(monotonic)
         } else {
             leader.stamp(monotonic, lower_median(self.applied, self.clock.wall(), others))
         }

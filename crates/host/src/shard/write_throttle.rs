@@ -45,7 +45,7 @@ impl WriteThrottle {
             return Err(Overloaded { retry_after: wait.min(LONGEST_RETRY) });
         }
         if !wait.is_zero() {
-            self.instruments.writes_slowed.record_time(wait);
+            self.instruments.writes_slowed.record_duration(wait);
             tokio::time::sleep(wait).await;
         }
         Ok(())
@@ -53,10 +53,10 @@ impl WriteThrottle {
 
     /// Returns how long the host should stop reading frames from a session that has just written `bytes`, so that the
     /// store can catch up.
-    pub fn pause_after(&self, bytes: usize) -> Duration {
+    pub fn session_pause_after_write(&self, bytes: usize) -> Duration {
         let pause = throttle_delay(bytes, self.engine.pressure()).min(LONGEST_WAIT);
         if !pause.is_zero() {
-            self.instruments.writes_slowed.record_time(pause);
+            self.instruments.writes_slowed.record_duration(pause);
         }
         pause
     }

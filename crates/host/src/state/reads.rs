@@ -7,7 +7,7 @@
 //! - The next leader's clock may be behind, which would bring the entry back.
 //!
 //! A read may find an entry that has expired by the leader's clock but not yet by the applied clock. The leader first
-//! commits a log entry with its current time ([`commit_current_time`]), and then reads again. Once one reader has seen
+//! commits a log entry with its current time ([`commit_log_entry_with_current_time`]), and then reads again. Once one reader has seen
 //! an entry as expired, all later reads and write conditions also see the entry as expired.
 
 use conclave_proto::v1;
@@ -43,21 +43,25 @@ pub fn view<'a>(at: RoomOnLeader<'_>, tables: &'a SnapshotTables) -> Result<Stat
 
 /// Commits a log entry with the leader's current time. Once the log entry is applied, state entries that expire by that
 /// time count as expired.
-async fn commit_current_time(at: RoomOnLeader<'_>) -> Result<(), Fault> {
+async fn commit_log_entry_with_current_time(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let command = Command { origin: Origin::Host, operation: Advance { limit: 1 }.into() };
     // Report every failure as "not leader". The client only asked for a read, so an "outcome unknown" error about this
     // internal write would mislead the client.
-    at.leading.proposer.propose_when_ready(command).await.map(drop).map_err(|_| at.shard.not_leader())
+    at.leading.proposer.propose_waiting_for_capacity(command).await.map(drop).map_err(|_| at.shard.not_leader_error())
 }
 
 /// Commits a log entry with the leader's current time if any state entry may have expired by now. Snapshots that are
 /// taken afterwards omit the expired entries.
-pub async fn commit_time_if_entries_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
+pub async fn commit_current_time_if_state_entries_may_have_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let header = view(at, &at.shard.snapshot_tables())?.header().map_err(broken)?;
-    if header.may_have_expired_entries_at(at.leading.time.stamp()) { commit_current_time(at).await } else { Ok(()) }
+    if header.may_have_expired_entries_at(at.leading.time.stamp()) {
+        commit_log_entry_with_current_time(at).await
+    } else {
+        Ok(())
+    }
 }
 
-fn is_time_over(at: RoomOnLeader<'_>, entry: &Entry) -> bool {
+fn has_expired_by_leader_clock(at: RoomOnLeader<'_>, entry: &Entry) -> bool {
     entry.expire_time.is_some() && entry.is_expired_at(at.leading.time.stamp())
 }
 
@@ -68,7 +72,7 @@ pub async fn get_entry(
 ) -> Result<v1::GetEntryResponse, Fault> {
     at.shard.wait_for_read_consistency(request.consistency).await?;
     if request.for_update {
-        at.leading.turns.wait_for_turn(at.room, key).await;
+        at.leading.turns.wait_for_turn_to_update_key(at.room, key).await;
     }
     let read = || {
         let tables = at.shard.snapshot_tables();
@@ -76,8 +80,8 @@ pub async fn get_entry(
         Ok::<_, Fault>((view.entry(key).map_err(broken)?, view.revision.0))
     };
     let (mut entry, mut revision) = read()?;
-    if entry.as_ref().is_some_and(|entry| is_time_over(at, entry)) {
-        commit_current_time(at).await?;
+    if entry.as_ref().is_some_and(|entry| has_expired_by_leader_clock(at, entry)) {
+        commit_log_entry_with_current_time(at).await?;
         (entry, revision) = read()?;
     }
     match entry {
@@ -90,18 +94,18 @@ pub async fn get_entry(
 }
 
 /// Contents of the page token of `ListEntries`: where the previous page ended.
-struct ListToken {
+struct ListEntriesPageToken {
     /// The room's revision when the previous page was read.
     revision: Revision,
     changed: bool,
     after: EntryKey,
 }
 
-impl ListToken {
-    fn parse(token: &str) -> Option<ListToken> {
+impl ListEntriesPageToken {
+    fn parse(token: &str) -> Option<ListEntriesPageToken> {
         let (revision, rest) = token.split_once('.')?;
         let (changed, after) = rest.split_once('.')?;
-        Some(ListToken {
+        Some(ListEntriesPageToken {
             revision: Revision(revision.parse().ok()?),
             changed: changed.parse().ok()?,
             after: after.parse().ok()?,
@@ -125,17 +129,17 @@ pub async fn list_entries(
     let limits = ReadLimits { count: fields::page_size(request.page_size)?, bytes: PAGE_BYTES };
     let token = match request.page_token.as_str() {
         "" => None,
-        token => Some(ListToken::parse(token).ok_or_else(invalid_page_token)?),
+        token => Some(ListEntriesPageToken::parse(token).ok_or_else(invalid_page_token)?),
     };
     at.shard.wait_for_read_consistency(request.consistency).await?;
-    commit_time_if_entries_expired(at).await?;
+    commit_current_time_if_state_entries_may_have_expired(at).await?;
     let tables = at.shard.snapshot_tables();
     let view = view(at, &tables)?;
     let changed = match &token {
         None => false,
         Some(token) if token.changed => true,
         Some(token) => {
-            last_revision_without_change(&view, &prefix, token.revision).await? != Some(view.revision)
+            revision_before_first_change_under_prefix(&view, &prefix, token.revision).await? != Some(view.revision)
                 || view.may_have_expired_under(&prefix).map_err(broken)?
         }
     };
@@ -146,7 +150,7 @@ pub async fn list_entries(
         true => entries::entry(&key, Entry { value: Default::default(), headers: Default::default(), ..entry }),
         false => entries::entry(&key, entry),
     };
-    let next = continue_after.map(|after| ListToken { revision: view.revision, changed, after });
+    let next = continue_after.map(|after| ListEntriesPageToken { revision: view.revision, changed, after });
     Ok(v1::ListEntriesResponse {
         entries: entries.into_iter().map(convert).collect(),
         next_page_token: next.map(|token| token.format()).unwrap_or_default(),
@@ -158,15 +162,19 @@ pub async fn list_entries(
 /// Speeds up the write condition "nothing under `prefix` changed after `since`". Scans the stored changes now, and
 /// returns a revision at or after `since` up to which nothing under `prefix` changed. The condition has the same result
 /// with the returned revision, but the state machine has far fewer changes to scan.
-pub async fn unchanged_up_to(at: RoomOnLeader<'_>, prefix: &KeyPrefix, since: Revision) -> Result<Revision, Fault> {
+pub async fn latest_revision_with_prefix_unchanged(
+    at: RoomOnLeader<'_>,
+    prefix: &KeyPrefix,
+    since: Revision,
+) -> Result<Revision, Fault> {
     let tables = at.shard.snapshot_tables();
-    Ok(last_revision_without_change(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
+    Ok(revision_before_first_change_under_prefix(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
 }
 
 /// Returns the highest revision up to which no key under `prefix` has changed since the revision `since`. If no such
 /// key changed at all, the result is the view's revision. Returns `None` if the view does not have all changes after
 /// `since`.
-async fn last_revision_without_change(
+async fn revision_before_first_change_under_prefix(
     view: &StateView<'_, SnapshotTables>,
     prefix: &KeyPrefix,
     since: Revision,

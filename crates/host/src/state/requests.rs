@@ -21,7 +21,7 @@ use crate::{fields, scope};
 
 const PREFIX_FIELD: &str = "condition.unchanged.prefix";
 
-pub fn check_content(value: &[u8], headers: &BTreeMap<String, String>) -> Result<(), Fault> {
+pub fn check_entry_value_and_headers(value: &[u8], headers: &BTreeMap<String, String>) -> Result<(), Fault> {
     if value.len() > MAX_ENTRY_BYTES {
         return Err(Fault::too_large("value", MAX_ENTRY_BYTES, value.len()));
     }
@@ -68,7 +68,7 @@ pub async fn condition(
         Kind::Unchanged(v1::UnchangedPrefix { prefix, since_revision }) => {
             let prefix: KeyPrefix = prefix.parse().map_err(|error| NameError { field: PREFIX_FIELD, ..error })?;
             scope::check_may_read_prefix(claims, &prefix, PREFIX_FIELD)?;
-            let since = reads::unchanged_up_to(at, &prefix, Revision(since_revision)).await?;
+            let since = reads::latest_revision_with_prefix_unchanged(at, &prefix, Revision(since_revision)).await?;
             EntryCondition::Unchanged { prefix, since }
         }
     }))

@@ -48,14 +48,14 @@ struct Line {
 
 impl Turns {
     /// Waits until all earlier clients have had their turn to read and update this key, then starts the caller's turn.
-    pub async fn wait_for_turn(&self, room: RoomUid, key: &EntryKey) {
+    pub async fn wait_for_turn_to_update_key(&self, room: RoomUid, key: &EntryKey) {
         let line = self.line(room, key);
-        let _ = timeout(MAX_WAIT, line.take_turn()).await;
+        let _ = timeout(MAX_WAIT, line.wait_for_current_turn_then_start_next()).await;
     }
 
     /// Ends the current client's turn at a key, because the key's entry has changed. Either this client has made its
     /// write, or another write has made this client's read outdated.
-    pub fn entry_changed(&self, room: RoomUid, key: &EntryKey) {
+    pub fn end_turn_after_entry_change(&self, room: RoomUid, key: &EntryKey) {
         let keys = self.0.lock();
         if !keys.lines.is_empty()
             && let Some(line) = keys.lines.get(&(room, key.clone()))
@@ -79,7 +79,7 @@ impl Turns {
 }
 
 impl Line {
-    async fn take_turn(&self) {
+    async fn wait_for_current_turn_then_start_next(&self) {
         let _front = self.front.acquire().await;
         let mut turn_ends = self.turn_ends.subscribe();
         let current = *turn_ends.borrow();
@@ -107,24 +107,26 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_write_to_a_key_lets_the_longest_waiting_read_for_update_proceed() {
         let (turns, counter) = (Turns::default(), key("counter"));
-        turns.wait_for_turn(ROOM, &counter).await;
-        let mut second = Box::pin(turns.wait_for_turn(ROOM, &counter));
-        let mut third = Box::pin(turns.wait_for_turn(ROOM, &counter));
+        turns.wait_for_turn_to_update_key(ROOM, &counter).await;
+        let mut second = Box::pin(turns.wait_for_turn_to_update_key(ROOM, &counter));
+        let mut third = Box::pin(turns.wait_for_turn_to_update_key(ROOM, &counter));
         assert!(poll!(&mut second).is_pending() && poll!(&mut third).is_pending());
-        assert!(turns.wait_for_turn(ROOM, &key("other")).now_or_never().is_some());
+        assert!(turns.wait_for_turn_to_update_key(ROOM, &key("other")).now_or_never().is_some());
 
-        turns.entry_changed(ROOM, &key("other"));
+        turns.end_turn_after_entry_change(ROOM, &key("other"));
         assert!(poll!(&mut second).is_pending());
-        turns.entry_changed(ROOM, &counter);
+        turns.end_turn_after_entry_change(ROOM, &counter);
         assert!(poll!(&mut third).is_pending() && poll!(&mut second).is_ready() && poll!(&mut third).is_pending());
-        turns.entry_changed(ROOM, &counter);
+        turns.end_turn_after_entry_change(ROOM, &counter);
         assert!(poll!(&mut third).is_ready());
     }
 
     #[tokio::test(start_paused = true)]
     async fn readers_that_never_write_delay_others_by_a_bounded_time() {
         let (turns, counter, start) = (Turns::default(), key("counter"), Instant::now());
-        let waits = join_all((0..50).map(|_| turns.wait_for_turn(ROOM, &counter).map(|()| start.elapsed()))).await;
+        let waits =
+            join_all((0..50).map(|_| turns.wait_for_turn_to_update_key(ROOM, &counter).map(|()| start.elapsed())))
+                .await;
         assert_eq!(waits[..3], [Duration::ZERO, TURN, 2 * TURN]);
         assert_eq!(waits.last(), Some(&MAX_WAIT));
     }
@@ -133,7 +135,7 @@ mod tests {
     async fn key_is_no_longer_tracked_once_no_client_waits_to_update_it() {
         let turns = Turns::default();
         for number in 0..1_000 {
-            turns.wait_for_turn(ROOM, &key(&number.to_string())).await;
+            turns.wait_for_turn_to_update_key(ROOM, &key(&number.to_string())).await;
             tokio::time::advance(TURN).await;
         }
         assert!(turns.0.lock().lines.len() <= MIN_KEYS_TO_SWEEP);

@@ -78,10 +78,10 @@ impl Caller {
     }
 
     pub async fn delete_room(&self, room: &str) -> Result<v1::DeleteRoomResponse, Status> {
-        self.delete_room_if(room, "").await
+        self.delete_room_if_etag_matches(room, "").await
     }
 
-    pub async fn delete_room_if(&self, room: &str, etag: &str) -> Result<v1::DeleteRoomResponse, Status> {
+    pub async fn delete_room_if_etag_matches(&self, room: &str, etag: &str) -> Result<v1::DeleteRoomResponse, Status> {
         let (name, etag) = (format!("rooms/{room}"), etag.to_owned());
         let request = v1::DeleteRoomRequest { name, etag, ..Default::default() };
         Ok(self.rooms().delete_room(self.request(request)).await?.into_inner())
@@ -299,7 +299,7 @@ pub fn send(queue: &str, body: &str) -> Asked {
 }
 
 /// Builds a send of `count` items of `item_bytes` each, for flow-control tests.
-pub fn send_frame_of_size(queue: &str, item_bytes: usize, count: usize) -> Asked {
+pub fn send_items_frame_with_sizes(queue: &str, item_bytes: usize, count: usize) -> Asked {
     let item = v1::NewItem { body: vec![b'x'; item_bytes].into(), ..Default::default() };
     Asked::SendItems(v1::SendItemsRequest { parent: queue.into(), items: vec![item; count], ..Default::default() })
 }

@@ -12,7 +12,7 @@ use crate::cluster::{Cluster, ONE_HOST};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
 
-async fn with_room() -> (Cluster, Caller) {
+async fn start_cluster_with_lab_room() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -25,7 +25,7 @@ fn get_lab_room_request() -> v1::GetRoomRequest {
 
 #[tokio::test]
 async fn calls_without_correctly_signed_claims_are_refused() {
-    let (cluster, ada) = with_room().await;
+    let (cluster, ada) = start_cluster_with_lab_room().await;
     let missing = ada.rooms().get_room(Request::new(get_lab_room_request())).await.unwrap_err();
     assert_eq!(reason(&missing), ErrorReason::TokenMissing);
 
@@ -48,7 +48,7 @@ async fn calls_without_correctly_signed_claims_are_refused() {
 
 #[tokio::test]
 async fn signed_claims_are_refused_after_the_participants_token_expires() {
-    let (cluster, ada) = with_room().await;
+    let (cluster, ada) = start_cluster_with_lab_room().await;
     let ended = ada.claiming(Claims { expires: Timestamp(1_000), ..cluster.claims("ada") });
     assert_eq!(refusal(ended.get_room("lab").await), ErrorReason::TokenExpired);
     assert_eq!(refusal(ended.begin("lab").await), ErrorReason::TokenExpired);
@@ -56,7 +56,7 @@ async fn signed_claims_are_refused_after_the_participants_token_expires() {
 
 #[tokio::test]
 async fn request_that_the_token_does_not_permit_is_refused_without_effect() {
-    let (cluster, ada) = with_room().await;
+    let (cluster, ada) = start_cluster_with_lab_room().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let elsewhere = AccessibleRooms::One("office".parse().unwrap());
     let elsewhere = ada.claiming(Claims { rooms: elsewhere, ..cluster.claims("bob") });

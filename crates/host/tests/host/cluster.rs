@@ -9,7 +9,7 @@ use conclave_cluster::{
     ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, LeaderHint, MetaClient, Origin,
     ShardState, TableClient, TableWatch,
 };
-use conclave_host::{Blocking, Host, HostOptions, HostParts};
+use conclave_host::{Blocking, Host, HostOptions, HostResources};
 use conclave_network::Network;
 use conclave_proto::internal::v1::GetHostStatusResponse;
 use conclave_raft::{LogSyncer, LogWriter, RaftOptions, Step};
@@ -197,7 +197,7 @@ impl Cluster {
     pub async fn lose_store(&mut self, host: usize) {
         self.kill(host).await;
         let seed = &mut self.seeds[host];
-        let folder = seed.open_folder();
+        let folder = seed.open_host_data_folder();
         folder.verdict().condemn("lost in a test").expect("the verdict is written");
         folder.succeed(0).expect("there are others").expect("it is condemned");
         seed.engine = Arc::new(MemoryEngine::new());
@@ -247,7 +247,7 @@ impl Cluster {
     }
 
     /// Waits until the hosts report a leader of the room's shard in a term above `term`.
-    async fn leader_after(&self, room: &str, term: u64) -> LeaderHint {
+    async fn wait_for_leader_in_later_term(&self, room: &str, term: u64) -> LeaderHint {
         let shard = self.shard_of(room);
         let mut leaders = self.client.leaders();
         let newer = leaders.wait_for(|hints| hints.get(shard).is_some_and(|hint| hint.term > term));
@@ -255,20 +255,20 @@ impl Cluster {
         hints.get(shard).expect("just seen").clone()
     }
 
-    fn index_of(&self, address: &str) -> usize {
+    fn host_index_by_address(&self, address: &str) -> usize {
         self.seeds.iter().position(|seed| seed.address == address).expect("a host of this cluster")
     }
 
     /// Returns the host that leads a room's shard, and its term.
     pub async fn leader(&self, room: &str) -> (usize, u64) {
-        let hint = self.leader_after(room, 0).await;
-        (self.index_of(&hint.address), hint.term)
+        let hint = self.wait_for_leader_in_later_term(room, 0).await;
+        (self.host_index_by_address(&hint.address), hint.term)
     }
 
     /// Waits for a leader in a term above `term`, and returns its host and term.
     pub async fn next_leader(&self, room: &str, term: u64) -> (usize, u64) {
-        let hint = self.leader_after(room, term).await;
-        (self.index_of(&hint.address), hint.term)
+        let hint = self.wait_for_leader_in_later_term(room, term).await;
+        (self.host_index_by_address(&hint.address), hint.term)
     }
 
     /// Retries a call on the current leader until the result is not UNAVAILABLE, as a gateway does. Returns the result
@@ -348,14 +348,14 @@ async fn wait_for_table_where(mut table: TableWatch, holds: impl Fn(&ClusterTabl
 }
 
 impl HostState {
-    fn open_folder(&self) -> DataFolder {
+    fn open_host_data_folder(&self) -> DataFolder {
         let origin = Origin::founder(self.hosts.clone(), &self.address).expect("a founder");
         DataFolder::open(self.folder.path(), &cluster_token(), origin).expect("a folder")
     }
 
     async fn start(&mut self) -> Running {
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
-        let folder = self.open_folder();
+        let folder = self.open_host_data_folder();
         let options = HostOptions {
             cluster: ClusterOptions {
                 advertise: self.address.clone(),
@@ -377,7 +377,7 @@ impl HostState {
                 None => TcpListener::bind(address).await,
             };
             let incoming = listener.expect("the host's own port").into();
-            let parts = HostParts { folder, engine, clock, incoming, blocking: Blocking::Threads };
+            let parts = HostResources { folder, engine, clock, incoming, blocking: Blocking::Threads };
             Host::start(options, parts, spawn_log_writer_and_syncer).await
         });
         let host = started.await.expect("the start does not panic").expect("the host starts");
@@ -386,11 +386,11 @@ impl HostState {
 }
 
 fn spawn_log_writer_and_syncer(mut writer: LogWriter, mut syncer: LogSyncer) {
-    tokio::spawn(async move { while should_run_next_step(writer.step().await) {} });
-    tokio::spawn(async move { while should_run_next_step(syncer.step().await) {} });
+    tokio::spawn(async move { while should_log_task_continue(writer.step().await) {} });
+    tokio::spawn(async move { while should_log_task_continue(syncer.step().await) {} });
 }
 
-fn should_run_next_step(step: Step) -> bool {
+fn should_log_task_continue(step: Step) -> bool {
     match step {
         Step::Done => true,
         Step::Closed => false,

@@ -34,7 +34,7 @@ fn post(body: impl Into<Bytes>) -> Asked {
 
 impl Stream {
     /// Posts one message per sequence number, staying within the flow-control window, and returns their revisions.
-    async fn post_many(&mut self, sequences: std::ops::RangeInclusive<u64>, body_bytes: usize) -> Vec<u64> {
+    async fn post_many_messages(&mut self, sequences: std::ops::RangeInclusive<u64>, body_bytes: usize) -> Vec<u64> {
         const WINDOW: u64 = 256;
         let body = Bytes::from(vec![b'm'; body_bytes]);
         let (first, last) = (*sequences.start(), *sequences.end());
@@ -85,7 +85,7 @@ impl Stream {
     }
 
     /// Reads a subscription's events until an event has at least the revision `revision`.
-    async fn events_until(&mut self, subscription: u64, revision: u64) -> Vec<v1::Event> {
+    async fn read_events_until_revision(&mut self, subscription: u64, revision: u64) -> Vec<v1::Event> {
         let mut events = Vec::<v1::Event>::new();
         while events.last().is_none_or(|event| event.revision < revision) {
             let frame = self.next().await.expect("the stream goes on");

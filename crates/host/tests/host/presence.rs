@@ -35,7 +35,7 @@ pub fn attach(participant: &str) -> Asked {
     Asked::AttachParticipant(attach_request(participant))
 }
 
-fn with_color(color: &str) -> v1::AttachParticipantRequest {
+fn attach_request_with_color(color: &str) -> v1::AttachParticipantRequest {
     let attributes = BTreeMap::from([("color".to_owned(), color.to_owned())]);
     v1::AttachParticipantRequest { attributes, ..attach_request("") }
 }
@@ -127,7 +127,14 @@ impl Watcher {
                         let uid = &change.participant.as_ref().expect("a participant").uid;
                         change.kind() != Change::Attached || !self.known.contains(uid)
                     };
-                    self.changes = batch.events().unwrap().into_iter().rev().map(change_of).filter(is_news).collect();
+                    self.changes = batch
+                        .events()
+                        .unwrap()
+                        .into_iter()
+                        .rev()
+                        .map(participant_change_from_event)
+                        .filter(is_news)
+                        .collect();
                 }
                 other => panic!("{other:?}"),
             }
@@ -141,7 +148,7 @@ impl Watcher {
     }
 }
 
-fn change_of(event: v1::Event) -> v1::ParticipantChange {
+fn participant_change_from_event(event: v1::Event) -> v1::ParticipantChange {
     match event.kind {
         Some(Kind::ParticipantChange(change)) => change,
         other => panic!("{other:?}"),
@@ -161,7 +168,7 @@ async fn presence_watcher_gets_a_snapshot_and_then_changes() {
     let attached = eve.attach(attach_request("")).await.unwrap();
     assert_eq!((attached.identity.as_str(), attached.role.as_str()), ("eve", "user"));
     assert_eq!(watcher.told().await, (Change::Attached, "eve".into()));
-    let renewed = v1::AttachParticipantRequest { uid: attached.uid.clone(), ..with_color("red") };
+    let renewed = v1::AttachParticipantRequest { uid: attached.uid.clone(), ..attach_request_with_color("red") };
     eve.attach(renewed).await.unwrap();
     let updated = watcher.change().await;
     assert_eq!(updated.kind(), Change::Updated);
@@ -313,7 +320,7 @@ async fn presence_is_never_written_to_the_store() {
     let before = stored();
     assert!(holds(&before, "lab"), "the room itself is stored");
     let mut session = ada.begin("lab").await.unwrap();
-    session.ask(1, Asked::AttachParticipant(with_color("vermilion")));
+    session.ask(1, Asked::AttachParticipant(attach_request_with_color("vermilion")));
     session.attached(1).await;
     assert_eq!(ada.present().await, ["ada"]);
     for family in Family::ALL {

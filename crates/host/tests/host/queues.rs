@@ -34,7 +34,7 @@ const LEASE: Duration = Duration::from_secs(30);
 const LONG_LEASE: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// Starts a cluster with a room in which [`JOBS`] has these settings.
-async fn with_queue(settings: v1::QueueSettings) -> (Cluster, Caller) {
+async fn start_cluster_with_queue_settings(settings: v1::QueueSettings) -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -58,7 +58,7 @@ fn batch(queue: &str, items: Vec<v1::NewItem>) -> v1::SendItemsRequest {
     v1::SendItemsRequest { parent: queue.into(), items, ..Default::default() }
 }
 
-fn receive_request_for_up_to(queue: &str, max_items: u32) -> v1::ReceiveItemsRequest {
+fn receive_request_with_max_items(queue: &str, max_items: u32) -> v1::ReceiveItemsRequest {
     v1::ReceiveItemsRequest { max_items, ..receive_request(queue, NO_WAIT, LONG_LEASE) }
 }
 
@@ -108,7 +108,7 @@ impl Caller {
         Ok(self.queues().update_queue(self.request(request)).await?.into_inner().queue.expect("the queue"))
     }
 
-    async fn set_state(&self, state: v1::queue_settings::State) {
+    async fn set_jobs_queue_state(&self, state: v1::queue_settings::State) {
         let settings = v1::QueueSettings { state: Some(state.into()), ..default_settings() };
         let queue = self.update_queue(JOBS, settings).await.unwrap();
         assert_eq!(queue.settings.unwrap().state(), state);
@@ -130,7 +130,7 @@ impl Caller {
         assert!(results.iter().all(|result| *result == AckResult::Acked), "{results:?}");
     }
 
-    async fn receive_one_as(&self, consumer: &str) -> Vec<v1::Delivery> {
+    async fn receive_one_item_as_consumer(&self, consumer: &str) -> Vec<v1::Delivery> {
         let deliveries = self.receive(by(consumer, receive_request(JOBS, NO_WAIT, LONG_LEASE))).await.unwrap();
         assert_eq!(deliveries.len(), 1, "nothing for {consumer}");
         deliveries

@@ -13,7 +13,7 @@ const FOUR_SHARDS: ClusterConfig =
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Fetches `/ready` over HTTP/1.0, which avoids chunked encoding. Returns the status code and the body.
-async fn ready_page(cluster: &Cluster, host: usize) -> (u16, String) {
+async fn fetch_readiness_endpoint(cluster: &Cluster, host: usize) -> (u16, String) {
     let mut stream = TcpStream::connect(cluster.address(host)).await.expect("the host listens");
     stream.write_all(b"GET /ready HTTP/1.0\r\nhost: host\r\n\r\n").await.expect("sent");
     let mut answer = String::new();
@@ -23,10 +23,10 @@ async fn ready_page(cluster: &Cluster, host: usize) -> (u16, String) {
     (code, body.to_owned())
 }
 
-async fn becomes_ready(cluster: &Cluster, host: usize) {
+async fn wait_until_host_is_ready(cluster: &Cluster, host: usize) {
     let looks = async {
         loop {
-            let (code, body) = ready_page(cluster, host).await;
+            let (code, body) = fetch_readiness_endpoint(cluster, host).await;
             if code == 200 {
                 return;
             }
@@ -43,11 +43,11 @@ async fn hosts_become_ready_only_after_every_founding_host_has_started() {
     cluster.start_host(0).await;
     cluster.start_host(1).await;
     for host in 0..2 {
-        assert_eq!(ready_page(&cluster, host).await.0, 503, "a founder is missing");
+        assert_eq!(fetch_readiness_endpoint(&cluster, host).await.0, 503, "a founder is missing");
     }
     cluster.start_host(2).await;
     for host in 0..3 {
-        becomes_ready(&cluster, host).await;
+        wait_until_host_is_ready(&cluster, host).await;
     }
 }
 
@@ -55,18 +55,22 @@ async fn hosts_become_ready_only_after_every_founding_host_has_started() {
 async fn a_host_that_lost_its_store_is_not_ready_until_its_replicas_are_rebuilt() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     for host in 0..3 {
-        becomes_ready(&cluster, host).await;
+        wait_until_host_is_ready(&cluster, host).await;
     }
     // Kill host 1 and discard host 0's store, so that only host 2 is intact. Rebuilding host 0 needs a majority of
     // intact hosts, and must therefore wait until host 1 is back.
     cluster.kill(1).await;
     cluster.lose_store(0).await;
     cluster.start_host(0).await;
-    assert_eq!(ready_page(&cluster, 0).await.0, 503);
-    assert_eq!(ready_page(&cluster, 2).await.0, 200, "a host that lost its peers a moment ago is still ready");
+    assert_eq!(fetch_readiness_endpoint(&cluster, 0).await.0, 503);
+    assert_eq!(
+        fetch_readiness_endpoint(&cluster, 2).await.0,
+        200,
+        "a host that lost its peers a moment ago is still ready"
+    );
 
     cluster.start_host(1).await;
-    becomes_ready(&cluster, 0).await;
+    wait_until_host_is_ready(&cluster, 0).await;
     let status = cluster.status(0).await;
     assert_eq!((status.store, status.shards.len()), (2, 4));
     for replica in status.shards.iter().chain(&status.metadata) {

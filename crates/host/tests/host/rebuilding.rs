@@ -83,7 +83,7 @@ async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable
                 statuses.push(cluster.status(host).await);
             }
             if let Some(table) = cluster.table_of(host)
-                && is_rebuilt(&table, &statuses, host, store)
+                && is_host_fully_rebuilt(&table, &statuses, host, store)
             {
                 return table;
             }
@@ -93,7 +93,7 @@ async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable
     timeout(PATIENCE, looks).await.expect("the replicas are never rebuilt")
 }
 
-fn is_rebuilt(table: &ClusterTable, statuses: &[GetHostStatusResponse], host: usize, store: u32) -> bool {
+fn is_host_fully_rebuilt(table: &ClusterTable, statuses: &[GetHostStatusResponse], host: usize, store: u32) -> bool {
     let groups = std::iter::once(GroupId::META).chain(table.shards().map(|(id, _)| id.group()));
     let mut groups = groups.map(|group| {
         let listed: BTreeSet<u64> = table.members(group).map(|(member, _)| member.replica.0).collect();
@@ -154,7 +154,7 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     let mut cluster = Cluster::start(FOUR_SHARDS).await;
     let writer = Writer::start(&cluster).await;
     writer.wait_for_more_writes(10).await;
-    let lost = meta_leader(&cluster, &[0, 1, 2]).await;
+    let lost = wait_for_metadata_group_leader(&cluster, &[0, 1, 2]).await;
     cluster.lose_store(lost).await;
     cluster.start_host(lost).await;
     rebuilt(&cluster, lost, 2).await;
@@ -168,12 +168,12 @@ async fn the_host_that_led_the_metadata_group_is_rebuilt_like_any_other() {
     assert!(table.shards.iter().all(|shard| shard.epoch == Epoch(2)), "a restart replaces nothing");
     cluster.kill((lost + 1) % 3).await;
     writer.wait_for_more_writes(10).await;
-    meta_leader(&cluster, &[lost, (lost + 2) % 3]).await;
+    wait_for_metadata_group_leader(&cluster, &[lost, (lost + 2) % 3]).await;
     let written = writer.end().await;
     holds(&cluster, written).await;
 }
 
-async fn meta_leader(cluster: &Cluster, hosts: &[usize]) -> usize {
+async fn wait_for_metadata_group_leader(cluster: &Cluster, hosts: &[usize]) -> usize {
     let looks = async {
         loop {
             for host in hosts {

@@ -16,7 +16,7 @@ const SHORT_LEASE: Duration = Duration::from_secs(1);
 const LONG_LEASE: Duration = Duration::from_secs(12 * 60 * 60);
 
 /// A cluster with a room and its empty queue.
-async fn with_queue() -> (Cluster, Caller) {
+async fn start_cluster_with_empty_queue() -> (Cluster, Caller) {
     let cluster = Cluster::start(ONE_HOST).await;
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
@@ -34,7 +34,7 @@ async fn waiting(caller: &Caller, lease: Duration) -> Stream {
 
 #[tokio::test]
 async fn a_receive_sent_again_gets_the_same_deliveries() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut first = ada.begin("lab").await.unwrap();
     for sequence in 1..=3 {
         first.ask(sequence, send(JOBS, "work"));
@@ -55,7 +55,7 @@ async fn a_receive_sent_again_gets_the_same_deliveries() {
 
 #[tokio::test]
 async fn retry_of_an_at_most_once_receive_fails_with_an_unknown_outcome_error() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     ada.send(items(JOBS, &["one", "two"])).await.unwrap();
     let first = ada.begin("lab").await.unwrap();
     let take = || v1::ReceiveItemsRequest { parent: JOBS.into(), take: true, ..Default::default() };
@@ -69,7 +69,7 @@ async fn retry_of_an_at_most_once_receive_fails_with_an_unknown_outcome_error() 
 
 #[tokio::test]
 async fn a_receive_with_a_request_id_gets_the_same_deliveries_again() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     ada.send(items(JOBS, &["one", "two"])).await.unwrap();
     let named =
         |name: &str| v1::ReceiveItemsRequest { request_id: name.into(), ..receive_request(JOBS, NO_WAIT, LEASE) };
@@ -80,7 +80,7 @@ async fn a_receive_with_a_request_id_gets_the_same_deliveries_again() {
 
 #[tokio::test]
 async fn waiting_receivers_are_served_in_the_order_they_came() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut sessions = Vec::new();
     for _ in 0..4 {
         sessions.push(waiting(&ada, LONG_LEASE).await);
@@ -93,7 +93,7 @@ async fn waiting_receivers_are_served_in_the_order_they_came() {
 
 #[tokio::test]
 async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut first = waiting(&ada, LONG_LEASE).await;
     let mut second = waiting(&ada, LONG_LEASE).await;
     for item in 1..=20 {
@@ -113,7 +113,7 @@ async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
 
 #[tokio::test]
 async fn one_batch_send_serves_all_waiting_receivers() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut sessions = Vec::new();
     for _ in 0..8 {
         sessions.push(waiting(&ada, LONG_LEASE).await);
@@ -130,7 +130,7 @@ async fn one_batch_send_serves_all_waiting_receivers() {
 
 #[tokio::test]
 async fn receiver_that_disconnects_while_waiting_leases_no_item() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     // The first receiver disconnects while it waits. Its lease is long: if the host wrongly gave it the item, the
     // second receiver would not get the item before the test times out.
     waiting(&ada, LONG_LEASE).await.leave();
@@ -142,7 +142,7 @@ async fn receiver_that_disconnects_while_waiting_leases_no_item() {
 
 #[tokio::test]
 async fn waiting_receiver_that_half_closes_and_then_disconnects_leases_no_item() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let half_closed = waiting(&ada, LONG_LEASE).await.close();
     let mut second = waiting(&ada, LONG_LEASE).await;
     drop(half_closed);
@@ -155,7 +155,7 @@ async fn waiting_receiver_that_half_closes_and_then_disconnects_leases_no_item()
 
 #[tokio::test]
 async fn receive_returns_no_items_when_its_wait_times_out() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, Duration::from_millis(50), LEASE));
     assert!(session.received(1).await.is_empty());
@@ -165,7 +165,7 @@ async fn receive_returns_no_items_when_its_wait_times_out() {
 
 #[tokio::test]
 async fn waiting_receive_does_not_block_later_session_frames() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     let mut session = waiting(&ada, LONG_LEASE).await;
     session.ask(3, send(JOBS, "its own"));
     // The send wakes the session's own waiting receive. The replies to the send and to the receive may arrive in either
@@ -177,7 +177,7 @@ async fn waiting_receive_does_not_block_later_session_frames() {
 
 #[tokio::test]
 async fn item_is_redelivered_after_lease_expiry_and_the_late_ack_is_stale() {
-    let (cluster, ada) = with_queue().await;
+    let (cluster, ada) = start_cluster_with_empty_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
     assert_eq!(ids(&first), [(1, 1)]);
@@ -193,7 +193,7 @@ async fn item_is_redelivered_after_lease_expiry_and_the_late_ack_is_stale() {
 
 #[tokio::test]
 async fn ack_after_lease_expiry_returns_stale_even_before_the_item_is_redelivered() {
-    let (cluster, ada) = with_queue().await;
+    let (cluster, ada) = start_cluster_with_empty_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
@@ -203,7 +203,7 @@ async fn ack_after_lease_expiry_returns_stale_even_before_the_item_is_redelivere
 
 #[tokio::test]
 async fn ack_batch_with_an_unknown_delivery_is_refused_entirely() {
-    let (_cluster, ada) = with_queue().await;
+    let (_cluster, ada) = start_cluster_with_empty_queue().await;
     ada.send(items(JOBS, &["work"])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
     let foreign = v1::DeliveryId { item: 99, attempt: 1 };

@@ -92,6 +92,6 @@ async fn etag_of_a_deleted_room_does_not_match_a_new_room_of_the_same_name() {
     let old = ada.create_room("lab").await.unwrap().room.unwrap();
     ada.delete_room("lab").await.unwrap();
     let new = ada.create_room("lab").await.unwrap().room.unwrap();
-    assert_eq!(refusal(ada.delete_room_if("lab", &old.etag).await), ErrorReason::EtagMismatch);
-    ada.delete_room_if("lab", &new.etag).await.unwrap();
+    assert_eq!(refusal(ada.delete_room_if_etag_matches("lab", &old.etag).await), ErrorReason::EtagMismatch);
+    ada.delete_room_if_etag_matches("lab", &new.etag).await.unwrap();
 }

@@ -3,7 +3,7 @@
 use conclave_proto::v1::ErrorReason;
 use conclave_types::limits::{MAX_ITEM_BYTES, MAX_UNACKNOWLEDGED_FRAMES};
 
-use crate::calls::{send, send_frame_of_size};
+use crate::calls::{send, send_items_frame_with_sizes};
 use crate::cluster::{Cluster, ONE_HOST};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
@@ -36,7 +36,7 @@ async fn refused_frame_is_not_applied_when_resent_after_a_later_frame_succeeded(
     let ada = cluster.caller_at_leader("lab", "ada").await;
     ada.create_room("lab").await.unwrap();
     let mut first = ada.begin("lab").await.unwrap();
-    let large = || send_frame_of_size(JOBS, MAX_ITEM_BYTES - 1_024, 3);
+    let large = || send_items_frame_with_sizes(JOBS, MAX_ITEM_BYTES - 1_024, 3);
     first.ask(1, large());
     first.sent(1).await;
     first.ask(2, large());

@@ -48,7 +48,7 @@ impl Assignment {
         self.load[node] += 1;
     }
 
-    pub(super) fn into_shards(self) -> Vec<Vec<usize>> {
+    pub(super) fn into_nodes_per_shard(self) -> Vec<Vec<usize>> {
         self.shards
     }
 

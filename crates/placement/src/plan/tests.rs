@@ -35,7 +35,7 @@ fn loads(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
     loads
 }
 
-fn leader_loads(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
+fn leader_count_per_node(plan: &Plan) -> BTreeMap<NodeUuid, usize> {
     let mut loads = BTreeMap::new();
     for shard in &plan.shards {
         *loads.entry(shard.preferred_leader).or_default() += 1;
@@ -113,7 +113,7 @@ proptest! {
         let input = input((0..count).map(|number| up(number, "")).collect(), 1 << shards);
         let plan = planned(&input);
         let bound = (115_usize << shards).div_ceil(100 * usize::from(count));
-        prop_assert!(leader_loads(&plan).values().all(|load| *load <= bound));
+        prop_assert!(leader_count_per_node(&plan).values().all(|load| *load <= bound));
     }
 
     /// When a node is added, the number of replicas that move is at most the new node's fair share.
@@ -171,7 +171,7 @@ fn replicas_spread_across_zones_once_nodes_are_given_zones() {
     }
 }
 
-fn nodes_with_one_in_state(count: u8, number: u8, state: NodeState) -> Vec<PlanNode> {
+fn nodes_all_up_except_one(count: u8, number: u8, state: NodeState) -> Vec<PlanNode> {
     let mut nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
     nodes[usize::from(number)].state = state;
     nodes
@@ -180,18 +180,18 @@ fn nodes_with_one_in_state(count: u8, number: u8, state: NodeState) -> Vec<PlanN
 #[test]
 fn a_node_that_drains_keeps_its_replicas_and_leads_nothing() {
     for count in [3, 4, 5] {
-        let before = planned(&input(nodes_with_one_in_state(count, 0, NodeState::Up), 64));
-        let nodes = nodes_with_one_in_state(count, 0, NodeState::Draining);
+        let before = planned(&input(nodes_all_up_except_one(count, 0, NodeState::Up), 64));
+        let nodes = nodes_all_up_except_one(count, 0, NodeState::Draining);
         let after = planned(&PlanInput { current: before.resulting_placement(), ..input(nodes, 64) });
         assert_eq!(moved(&before, &after), 0, "{count} nodes");
-        assert!(!leader_loads(&after).contains_key(&uuid(0)));
+        assert!(!leader_count_per_node(&after).contains_key(&uuid(0)));
     }
 }
 
 #[test]
 fn leaving_node_is_assigned_no_replicas() {
-    let before = planned(&input(nodes_with_one_in_state(5, 0, NodeState::Up), 64));
-    let leaving = input(nodes_with_one_in_state(5, 0, NodeState::Leaving), 64);
+    let before = planned(&input(nodes_all_up_except_one(5, 0, NodeState::Up), 64));
+    let leaving = input(nodes_all_up_except_one(5, 0, NodeState::Leaving), 64);
     let after = planned(&PlanInput { current: before.resulting_placement(), ..leaving });
     assert!(!loads(&after).contains_key(&uuid(0)));
     assert!(after.shards.iter().all(|shard| shard.replicas.len() == 3));

@@ -35,7 +35,7 @@ pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malform
     if after_revision == 0 {
         return Ok(again);
     }
-    replace_subscribe(&again, &with_after_revision(subscribe, after_revision))
+    replace_subscribe_body_in_frame(&again, &with_after_revision(subscribe, after_revision))
 }
 
 /// Field numbers of `Credit.events` and `Subscribe.credit`.
@@ -73,10 +73,10 @@ pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
     }
     encode_key(CREDIT, WireType::Varint, &mut changed);
     encode_varint(events, &mut changed);
-    replace_subscribe(frame, &changed)
+    replace_subscribe_body_in_frame(frame, &changed)
 }
 
-fn replace_subscribe(frame: &[u8], subscribe: &[u8]) -> Result<Vec<u8>, Malformed> {
+fn replace_subscribe_body_in_frame(frame: &[u8], subscribe: &[u8]) -> Result<Vec<u8>, Malformed> {
     let mut changed = Vec::with_capacity(frame.len() + subscribe.len());
     let mut fields = Fields::of(frame);
     let mut from = 0;

@@ -59,7 +59,7 @@ impl ReasonComment {
     fn read(comment: &str) -> Option<ReasonComment> {
         let text = comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentences: Vec<&str> = text.trim_end_matches('.').split(". ").collect();
-        let at = sentences.iter().position(|sentence| begins_with_code(sentence))?;
+        let at = sentences.iter().position(|sentence| begins_with_grpc_status_code(sentence))?;
         let (code, metadata) = sentences[at].split_once("; metadata: ").unwrap_or((sentences[at], ""));
         let whole = |sentences: &[&str]| match sentences {
             [] => String::new(),
@@ -76,7 +76,7 @@ impl ReasonComment {
 
 /// True if the sentence begins with a gRPC status code. Any first word of more than three capital letters counts as
 /// one, because the comments in `error_reason.proto` begin no other sentence that way.
-fn begins_with_code(sentence: &str) -> bool {
+fn begins_with_grpc_status_code(sentence: &str) -> bool {
     let word = sentence.split([' ', ';']).next().unwrap_or_default();
     word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
 }
@@ -165,7 +165,7 @@ fn reason_comment_parses_into_meaning_code_metadata_and_advice() {
 
 #[test]
 fn each_error_reason_has_its_advice_in_only_one_place() {
-    for (reason, comment) in crate::descriptor::documented_reasons() {
+    for (reason, comment) in crate::descriptor::error_reasons_with_comments() {
         let advised = ReasonComment::read(&comment).is_some_and(|parts| !parts.advice.is_empty());
         assert!(!advised || remedy(reason).is_empty(), "{reason:?} has two remedies");
     }

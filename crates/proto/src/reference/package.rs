@@ -125,7 +125,7 @@ impl Package {
             comment: comments.at(&[path, &[MESSAGE_FIELD, index as i32]].concat()),
             number: field.number(),
             holds: holds(field, message),
-            one_of: one_of(field, message),
+            one_of: oneof_name_of_field(field, message),
         };
         let shape = Shape::Message(message.field.iter().enumerate().map(field).collect());
         self.types.insert(name, Declared { comment: comments.at(path), shape });
@@ -146,8 +146,8 @@ fn read_service(service: &ServiceDescriptorProto, path: &[i32], comments: &Comme
     let calls = service.method.iter().enumerate().map(|(index, method)| Call {
         name: method.name().to_owned(),
         comment: comments.at(&[path, &[SERVICE_METHOD, index as i32]].concat()),
-        request: local_name(method.input_type()).expect("requests are of the package").to_owned(),
-        response: local_name(method.output_type()).expect("responses are of the package").to_owned(),
+        request: type_name_without_package(method.input_type()).expect("requests are of the package").to_owned(),
+        response: type_name_without_package(method.output_type()).expect("responses are of the package").to_owned(),
         client_streams: method.client_streaming(),
         server_streams: method.server_streaming(),
     });
@@ -167,7 +167,7 @@ fn holds(field: &FieldDescriptorProto, message: &DescriptorProto) -> Holds {
 }
 
 /// Returns the name of the field's oneof, ignoring the synthetic oneof of an `optional` field.
-fn one_of(field: &FieldDescriptorProto, message: &DescriptorProto) -> Option<String> {
+fn oneof_name_of_field(field: &FieldDescriptorProto, message: &DescriptorProto) -> Option<String> {
     let index = field.oneof_index.filter(|_| !field.proto3_optional())?;
     Some(message.oneof_decl[index as usize].name().to_owned())
 }
@@ -175,7 +175,7 @@ fn one_of(field: &FieldDescriptorProto, message: &DescriptorProto) -> Option<Str
 fn kind(field: &FieldDescriptorProto) -> Kind {
     let scalar = match field.r#type() {
         Type::Message | Type::Enum | Type::Group => {
-            return match local_name(field.type_name()) {
+            return match type_name_without_package(field.type_name()) {
                 Some(name) => Kind::Own(name.to_owned()),
                 None => Kind::Foreign(field.type_name().trim_start_matches('.').to_owned()),
             };
@@ -204,7 +204,7 @@ fn is_map_entry(message: &DescriptorProto) -> bool {
 }
 
 /// Strips the package prefix from a type name; `None` for a type of another package.
-fn local_name(full: &str) -> Option<&str> {
+fn type_name_without_package(full: &str) -> Option<&str> {
     full.strip_prefix('.')?.strip_prefix(PACKAGE)?.strip_prefix('.')
 }
 

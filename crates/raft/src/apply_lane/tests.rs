@@ -13,7 +13,7 @@ use openraft::storage::RaftStateMachine;
 use super::*;
 use crate::apply::Applier;
 use crate::group_log::GroupLog;
-use crate::log_cache::CacheBudget;
+use crate::log_cache::LogCacheBudget;
 use crate::log_writer::{LogSyncer, LogWriter, Step, log_writer};
 use crate::snapshot::SnapshotState;
 use crate::types::{Entry, EntryPayload, LeaderId, LogId, SnapshotMeta};
@@ -64,9 +64,9 @@ struct Replica {
     syncer: LogSyncer,
 }
 
-fn replica_on(engine: Arc<dyn Engine>) -> Replica {
+fn open_replica_on_engine(engine: Arc<dyn Engine>) -> Replica {
     let (queue, writer, syncer) = log_writer(engine.clone());
-    let budget = Arc::new(CacheBudget::new(0));
+    let budget = Arc::new(LogCacheBudget::new(0));
     let log = GroupLog::open(GROUP, engine.clone(), queue.clone(), &budget).expect("an empty engine");
     log.treat_all_entries_as_written();
     let lane = StateWriteLock::new(GROUP, engine.clone(), queue);
@@ -76,7 +76,7 @@ fn replica_on(engine: Arc<dyn Engine>) -> Replica {
 }
 
 fn replica() -> Replica {
-    replica_on(Arc::new(MemoryEngine::new()))
+    open_replica_on_engine(Arc::new(MemoryEngine::new()))
 }
 
 fn entry(index: u64) -> Entry {
@@ -84,15 +84,15 @@ fn entry(index: u64) -> Entry {
     Entry::new(LogId::new(LeaderId { term: 1, node_id: 1 }, index), payload)
 }
 
-async fn apply_one(applier: &mut Applier, index: u64) {
+async fn apply_entry_with_index(applier: &mut Applier, index: u64) {
     applier.apply(stream::iter([Ok((entry(index), None))])).await.expect("it applies");
 }
 
 /// Returns a snapshot of another replica that has applied two entries and one local write.
-async fn snapshot_with_counter_at_three() -> (SnapshotMeta, SnapshotState) {
+async fn snapshot_of_two_entries_and_one_local_write() -> (SnapshotMeta, SnapshotState) {
     let mut other = replica();
     for index in 0..2 {
-        apply_one(&mut other.applier, index).await;
+        apply_entry_with_index(&mut other.applier, index).await;
     }
     other.lane.write_local(|view, writes| count(view, writes, 1)).await.expect("it is open");
     let snapshot = other.applier.get_current_snapshot().await.expect("it is readable").expect("entries were applied");
@@ -111,7 +111,7 @@ async fn apply_and_local_writes_never_interleave() {
     let writers = [tokio::spawn(local(lane.clone())), tokio::spawn(local(lane))];
     let applying = tokio::spawn(async move {
         for index in 0..EACH {
-            apply_one(&mut applier, index).await;
+            apply_entry_with_index(&mut applier, index).await;
         }
         applier
     });
@@ -126,7 +126,7 @@ async fn apply_and_local_writes_never_interleave() {
 async fn unreplicated_write_waits_for_a_snapshot_installation_and_reads_the_new_state() {
     let Replica { engine, lane, mut applier, mut writer, mut syncer } = replica();
     lane.write_local(|view, writes| count(view, writes, 100)).await.expect("it is open");
-    let (meta, state) = snapshot_with_counter_at_three().await;
+    let (meta, state) = snapshot_of_two_entries_and_one_local_write().await;
     let mut install = pin!(applier.install_snapshot(&meta, state));
     assert!((&mut install).now_or_never().is_none(), "it waits for the disk");
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
@@ -141,7 +141,7 @@ async fn unreplicated_write_waits_for_a_snapshot_installation_and_reads_the_new_
 
 #[tokio::test]
 async fn snapshot_includes_the_unreplicated_writes_of_its_sender() {
-    let (meta, state) = snapshot_with_counter_at_three().await;
+    let (meta, state) = snapshot_of_two_entries_and_one_local_write().await;
     let engine: Arc<dyn Engine> = Arc::new(MemoryEngine::new());
     state.staged(&engine, GROUP, &meta).and_then(|staging| staging.install()).expect("memory");
     assert_eq!(tally(&*engine).expect("memory"), 3);
@@ -150,7 +150,7 @@ async fn snapshot_includes_the_unreplicated_writes_of_its_sender() {
 #[tokio::test]
 async fn unreplicated_write_fails_after_an_aborted_snapshot_installation() {
     let Replica { lane, mut applier, writer: _writer, syncer: _syncer, .. } = replica();
-    let (meta, state) = snapshot_with_counter_at_three().await;
+    let (meta, state) = snapshot_of_two_entries_and_one_local_write().await;
     let mut local = pin!(lane.write_local(|view, writes| count(view, writes, 1)));
     {
         let mut install = pin!(applier.install_snapshot(&meta, state));
@@ -209,8 +209,8 @@ async fn unreplicated_write_outside_its_reserved_key_range_is_refused() {
 async fn engine_error_in_an_unreplicated_write_stops_the_log_writer() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
-    let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = replica_on(Arc::new(engine));
-    faults.leave_space(0);
+    let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = open_replica_on_engine(Arc::new(engine));
+    faults.set_free_space_in_batches(0);
     let failed = lane.write_local(|view, writes| count(view, writes, 1)).await;
     assert!(matches!(failed, Err(LocalWriteError::Write(_))));
     assert!(matches!(writer.step().await, Step::Fatal(EngineError::Io(_))));

@@ -24,7 +24,7 @@ pub enum ProposeError {
 
 /// Reason why this replica cannot serve a linearizable read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BarrierError {
+pub enum ReadBarrierError {
     #[error("not the leader")]
     NotLeader { leader: Option<(ReplicaId, PeerAddress)>, term: u64 },
     /// No majority confirmed this leader in time.
@@ -35,7 +35,7 @@ pub enum BarrierError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum InitializeError {
+pub enum InitializeGroupError {
     /// The group has members already; nothing was changed.
     #[error("the group is initialized already")]
     AlreadyInitialized,
@@ -47,7 +47,7 @@ pub enum InitializeError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum TransferError {
+pub enum LeadershipTransferError {
     #[error("not the leader")]
     NotLeader,
     #[error("leadership is being handed over already")]

@@ -21,7 +21,7 @@ use openraft::{Instant as _, ServerState};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, interval_at, sleep_until};
 
-use super::ticking::{LastLeaderContact, TickState};
+use super::ticking::{LastLeaderContact, TickTimerState};
 use super::{LeaderTerm, Leadership, OpenraftHandle};
 use crate::RaftOptions;
 use crate::apply::ApplyProgress;
@@ -83,7 +83,7 @@ impl Keeper {
             let metrics = server.borrow_watched().clone();
             self.publish(&metrics);
             self.update_fully_replicated_index();
-            self.compact_if_due().await;
+            self.compact_log_if_grown_enough().await;
             let rests_until = self.update_tick_timer(&metrics);
             tokio::select! {
                 changed = server.changed() => if changed.is_err() { break },
@@ -120,11 +120,11 @@ impl Keeper {
     /// Enables openraft's tick timer only if an election may be due. Returns the time at which this method must be
     /// called again, if the timer is off only until then.
     fn update_tick_timer(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
-        let clock = TickState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
-        self.raft.runtime_config().tick(clock == TickState::Enabled);
+        let clock = TickTimerState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
+        self.raft.runtime_config().tick(clock == TickTimerState::Enabled);
         match clock {
-            TickState::PausedUntil(until) => Some(until),
-            TickState::Enabled | TickState::Paused => None,
+            TickTimerState::PausedUntil(until) => Some(until),
+            TickTimerState::Enabled | TickTimerState::Paused => None,
         }
     }
 
@@ -201,7 +201,7 @@ impl Keeper {
         }
         let acknowledged = self.raft.data_metrics().borrow_watched().last_quorum_acked;
         let silent = acknowledged.map_or(Duration::MAX, |at| at.elapsed()).min(since.elapsed());
-        silent < self.max_quorum_silence()
+        silent < self.max_time_without_quorum_response()
     }
 
     /// Returns how long a leader may go without answers from a quorum before it stops acting as leader. The limit is
@@ -210,13 +210,13 @@ impl Keeper {
     /// The leader checks the limit once per heartbeat interval, so it stops within one lease plus two heartbeat
     /// intervals. Followers start an election only after one lease plus an election timeout. An election timeout is at
     /// least two heartbeat intervals. So the old leader stops acting as leader before a new leader can exist.
-    fn max_quorum_silence(&self) -> Duration {
+    fn max_time_without_quorum_response(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
     /// Triggers a log compaction if the log has grown enough. A log compaction only records the applied index.
     /// Afterwards, the entries up to that index may be purged.
-    async fn compact_if_due(&mut self) {
+    async fn compact_log_if_grown_enough(&mut self) {
         let due = self.applied.borrow().compactions_due;
         if due == self.state.compactions {
             return;

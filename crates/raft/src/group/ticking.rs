@@ -29,7 +29,7 @@ impl LastLeaderContact {
 
 /// Says whether openraft's tick timer, which checks for election timeouts, has to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum TickState {
+pub(crate) enum TickTimerState {
     /// The timer runs, because an election may be due.
     Enabled,
     /// The timer is off: this replica leads, and its background task triggers the heartbeats.
@@ -38,18 +38,18 @@ pub(crate) enum TickState {
     PausedUntil(Instant),
 }
 
-impl TickState {
+impl TickTimerState {
     /// Decides whether a replica in the role `state` needs the tick timer. `quiet` is how long a follower keeps the
     /// timer off after its leader's last call. `quiet` must be shorter than the time after which the follower starts an
     /// election.
-    pub(crate) fn of(state: ServerState, heard: &LastLeaderContact, quiet: Duration, now: Instant) -> TickState {
+    pub(crate) fn of(state: ServerState, heard: &LastLeaderContact, quiet: Duration, now: Instant) -> TickTimerState {
         match state {
-            ServerState::Leader => TickState::Paused,
+            ServerState::Leader => TickTimerState::Paused,
             ServerState::Follower | ServerState::Learner => {
                 let until = heard.at().map(|at| at + quiet).filter(|until| *until > now);
-                until.map_or(TickState::Enabled, TickState::PausedUntil)
+                until.map_or(TickTimerState::Enabled, TickTimerState::PausedUntil)
             }
-            ServerState::Candidate | ServerState::Shutdown => TickState::Enabled,
+            ServerState::Candidate | ServerState::Shutdown => TickTimerState::Enabled,
         }
     }
 }
@@ -63,23 +63,23 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn follower_pauses_its_election_timer_only_while_it_recently_heard_from_the_leader() {
         let (heard, begun) = (LastLeaderContact::default(), Instant::now());
-        let clock = |at| TickState::of(ServerState::Follower, &heard, QUIET, at);
-        assert_eq!(clock(begun), TickState::Enabled, "nobody was heard yet");
+        let clock = |at| TickTimerState::of(ServerState::Follower, &heard, QUIET, at);
+        assert_eq!(clock(begun), TickTimerState::Enabled, "nobody was heard yet");
         heard.leader();
-        assert_eq!(clock(begun), TickState::PausedUntil(begun + QUIET));
-        assert_eq!(clock(begun + QUIET), TickState::Enabled);
+        assert_eq!(clock(begun), TickTimerState::PausedUntil(begun + QUIET));
+        assert_eq!(clock(begun + QUIET), TickTimerState::Enabled);
         tokio::time::advance(QUIET).await;
         heard.leader();
-        assert_eq!(clock(begun + QUIET), TickState::PausedUntil(begun + 2 * QUIET));
+        assert_eq!(clock(begun + QUIET), TickTimerState::PausedUntil(begun + 2 * QUIET));
     }
 
     #[tokio::test(start_paused = true)]
     async fn election_timer_runs_on_a_candidate_and_is_paused_on_a_leader() {
         let heard = LastLeaderContact::default();
         heard.leader();
-        let clock = |state| TickState::of(state, &heard, QUIET, Instant::now());
-        assert_eq!(clock(ServerState::Candidate), TickState::Enabled);
-        assert_eq!(clock(ServerState::Leader), TickState::Paused);
-        assert_eq!(clock(ServerState::Learner), TickState::PausedUntil(Instant::now() + QUIET));
+        let clock = |state| TickTimerState::of(state, &heard, QUIET, Instant::now());
+        assert_eq!(clock(ServerState::Candidate), TickTimerState::Enabled);
+        assert_eq!(clock(ServerState::Leader), TickTimerState::Paused);
+        assert_eq!(clock(ServerState::Learner), TickTimerState::PausedUntil(Instant::now() + QUIET));
     }
 }

@@ -26,7 +26,7 @@ pub(crate) struct Transfer {
     pub(crate) number: u64,
 }
 
-pub(crate) struct ReceivedPart {
+pub(crate) struct ReceivedSnapshotPart {
     pub(crate) sequence: u64,
     pub(crate) pairs: Bytes,
     pub(crate) checksum: u32,
@@ -40,7 +40,7 @@ pub(crate) struct SnapshotTrailer {
 }
 
 /// Result of receiving one snapshot part.
-pub(crate) enum PartOutcome {
+pub(crate) enum SnapshotPartOutcome {
     /// The snapshot part was written to the staging area, and the next part is expected.
     Continue,
     /// The snapshot is complete and verified.
@@ -90,11 +90,11 @@ impl From<EngineError> for Refusal {
     }
 }
 
-impl From<Refusal> for PartOutcome {
+impl From<Refusal> for SnapshotPartOutcome {
     fn from(refusal: Refusal) -> Self {
         match refusal {
-            Refusal::Part(reason) => PartOutcome::Restart(reason),
-            Refusal::Engine(error) => PartOutcome::Failed(error),
+            Refusal::Part(reason) => SnapshotPartOutcome::Restart(reason),
+            Refusal::Engine(error) => SnapshotPartOutcome::Failed(error),
         }
     }
 }
@@ -105,23 +105,23 @@ impl Incoming {
         &mut self,
         engine: &Arc<dyn Engine>,
         transfer: Transfer,
-        part: ReceivedPart,
+        part: ReceivedSnapshotPart,
         idle_limit: Duration,
-    ) -> PartOutcome {
+    ) -> SnapshotPartOutcome {
         let now = Instant::now();
         if part.sequence == 0 {
-            if self.is_busy_with_other_replica(transfer, now, idle_limit) {
-                return PartOutcome::Busy;
+            if self.is_receiving_snapshot_for_other_replica(transfer, now, idle_limit) {
+                return SnapshotPartOutcome::Busy;
             }
             // Drop the previous staging area before creating a new one.
             self.present = None;
             match PartialSnapshot::begin(engine, transfer, now) {
                 Ok(gathering) => self.present = Some(gathering),
-                Err(error) => return PartOutcome::Failed(error),
+                Err(error) => return SnapshotPartOutcome::Failed(error),
             }
         }
         let Some(mut gathering) = self.present.take_if(|present| present.transfer == transfer) else {
-            return PartOutcome::Restart("no such transfer is under way");
+            return SnapshotPartOutcome::Restart("no such transfer is under way");
         };
         gathering.last_part_at = now;
         if let Err(refusal) = gathering.add(&part) {
@@ -131,9 +131,9 @@ impl Incoming {
             None => {
                 reached(Point::SnapshotReceiving);
                 self.present = Some(gathering);
-                PartOutcome::Continue
+                SnapshotPartOutcome::Continue
             }
-            Some(end) => gathering.finish(end).unwrap_or_else(PartOutcome::from),
+            Some(end) => gathering.finish(end).unwrap_or_else(SnapshotPartOutcome::from),
         }
     }
 
@@ -144,7 +144,7 @@ impl Incoming {
 
     /// True if this node is already receiving a snapshot for a different replica. An active transfer to the same
     /// replica does not count, because the new transfer replaces the active one.
-    fn is_busy_with_other_replica(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
+    fn is_receiving_snapshot_for_other_replica(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         self.present.as_ref().is_some_and(|present| {
             let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);
             !same_way && now.duration_since(present.last_part_at) < idle_limit
@@ -165,7 +165,7 @@ impl PartialSnapshot {
         })
     }
 
-    fn add(&mut self, part: &ReceivedPart) -> Result<(), Refusal> {
+    fn add(&mut self, part: &ReceivedSnapshotPart) -> Result<(), Refusal> {
         if part.sequence != self.parts {
             return Err(Refusal::Part("a part is missing"));
         }
@@ -183,7 +183,7 @@ impl PartialSnapshot {
         Ok(())
     }
 
-    fn finish(self, end: SnapshotTrailer) -> Result<PartOutcome, Refusal> {
+    fn finish(self, end: SnapshotTrailer) -> Result<SnapshotPartOutcome, Refusal> {
         let differs = self.total_bytes != end.total_bytes || self.hash.digest() != end.hash;
         if differs && !planted(Bug::SkipSnapshotChecksum) {
             return Err(Refusal::Part("the whole differs from what was sent"));
@@ -191,7 +191,7 @@ impl PartialSnapshot {
         if self.contained.meta != end.meta {
             return Err(Refusal::Part("the state is not the one that was announced"));
         }
-        Ok(PartOutcome::Complete(end.meta, SnapshotState::Staged(self.staging)))
+        Ok(SnapshotPartOutcome::Complete(end.meta, SnapshotState::Staged(self.staging)))
     }
 }
 
@@ -229,14 +229,14 @@ mod tests {
         [first.into(), second.into()]
     }
 
-    fn parts() -> [ReceivedPart; 2] {
+    fn parts() -> [ReceivedSnapshotPart; 2] {
         let [first, second] = pairs();
         let hash = xxhash_rust::xxh3::xxh3_64_with_seed(&[&first[..], &second].concat(), HASH_SEED);
         let total_bytes = (first.len() + second.len()) as u64;
         let end = Some(SnapshotTrailer { meta: meta(), hash, total_bytes });
         [
-            ReceivedPart { sequence: 0, checksum: crc32c::crc32c(&first), pairs: first, end: None },
-            ReceivedPart { sequence: 1, checksum: crc32c::crc32c(&second), pairs: second, end },
+            ReceivedSnapshotPart { sequence: 0, checksum: crc32c::crc32c(&first), pairs: first, end: None },
+            ReceivedSnapshotPart { sequence: 1, checksum: crc32c::crc32c(&second), pairs: second, end },
         ]
     }
 
@@ -244,9 +244,9 @@ mod tests {
     async fn complete_snapshot_becomes_visible_only_when_it_is_installed() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), PartOutcome::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), SnapshotPartOutcome::Continue));
         let taken = incoming.take(&engine, transfer(1), second, IDLE);
-        let PartOutcome::Complete(found, SnapshotState::Staged(staging)) = taken else {
+        let SnapshotPartOutcome::Complete(found, SnapshotState::Staged(staging)) = taken else {
             panic!("both parts are there")
         };
         assert_eq!(found, meta());
@@ -261,15 +261,15 @@ mod tests {
     async fn new_snapshot_transfer_replaces_an_abandoned_one() {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, _] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), PartOutcome::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(1), first, IDLE), SnapshotPartOutcome::Continue));
         let [first, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(2), first, IDLE), PartOutcome::Continue));
-        assert!(matches!(incoming.take(&engine, transfer(2), second, IDLE), PartOutcome::Complete(..)));
+        assert!(matches!(incoming.take(&engine, transfer(2), first, IDLE), SnapshotPartOutcome::Continue));
+        assert!(matches!(incoming.take(&engine, transfer(2), second, IDLE), SnapshotPartOutcome::Complete(..)));
     }
 
     #[tokio::test]
     async fn snapshot_transfer_must_restart_after_a_corrupt_missing_or_unrelated_part() {
-        let damage: [fn(&mut ReceivedPart); 4] = [
+        let damage: [fn(&mut ReceivedSnapshotPart); 4] = [
             |part| part.checksum ^= 1,
             |part| part.sequence = 5,
             |part| part.end.as_mut().expect("the last part").hash ^= 1,
@@ -280,11 +280,11 @@ mod tests {
             let [first, mut second] = parts();
             incoming.take(&engine, transfer(1), first, IDLE);
             damage(&mut second);
-            assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
+            assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), SnapshotPartOutcome::Restart(_)));
         }
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [_, second] = parts();
-        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
+        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), SnapshotPartOutcome::Restart(_)));
     }
 
     #[tokio::test]
@@ -292,8 +292,8 @@ mod tests {
         let (engine, mut incoming) = (engine(), Incoming::default());
         let [first, second] = parts();
         let other = Transfer { group: GroupId(4), ..transfer(1) };
-        assert!(matches!(incoming.take(&engine, other, first, IDLE), PartOutcome::Restart(_)));
-        assert!(matches!(incoming.take(&engine, other, second, IDLE), PartOutcome::Restart(_)));
+        assert!(matches!(incoming.take(&engine, other, first, IDLE), SnapshotPartOutcome::Restart(_)));
+        assert!(matches!(incoming.take(&engine, other, second, IDLE), SnapshotPartOutcome::Restart(_)));
     }
 
     #[tokio::test(start_paused = true)]
@@ -303,11 +303,11 @@ mod tests {
         incoming.take(&engine, transfer(1), first, IDLE);
         let other = Transfer { group: GroupId(4), ..transfer(1) };
         let [first, _] = parts();
-        assert!(matches!(incoming.take(&engine, other, first, IDLE), PartOutcome::Busy));
+        assert!(matches!(incoming.take(&engine, other, first, IDLE), SnapshotPartOutcome::Busy));
         tokio::time::advance(IDLE).await;
         let [first, _] = parts();
         let taken = incoming.take(&engine, other, first, IDLE);
-        assert!(matches!(taken, PartOutcome::Restart(_)), "it is let in, and its keys are looked at");
+        assert!(matches!(taken, SnapshotPartOutcome::Restart(_)), "it is let in, and its keys are looked at");
         assert!(incoming.present.is_none());
     }
 
@@ -319,6 +319,6 @@ mod tests {
         incoming.forget(GroupId(4));
         assert!(incoming.present.is_some());
         incoming.forget(GROUP);
-        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), PartOutcome::Restart(_)));
+        assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), SnapshotPartOutcome::Restart(_)));
     }
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use conclave_raft::{BarrierError, Leadership, OpenError, PeerCall, PeerError, ProposeError, RaftOptions};
+use conclave_raft::{Leadership, OpenReplicaError, PeerCall, PeerError, ProposeError, RaftOptions, ReadBarrierError};
 use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 
@@ -85,7 +85,7 @@ async fn assert_replica_refuses_requests(cluster: &Cluster, replica: u64) {
     let group = cluster.group(replica);
     assert_eq!(*group.leadership().borrow(), Leadership::Stopped);
     assert_eq!(propose(&group, "never").await, Err(ProposeError::Stopped));
-    assert_eq!(group.read_barrier().await, Err(BarrierError::Stopped));
+    assert_eq!(group.read_barrier().await, Err(ReadBarrierError::Stopped));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,8 +110,8 @@ async fn replica_with_damage_at_either_end_of_its_log_fails_to_open() {
     for (what, inflict) in damages {
         let engine = copy(&sound);
         inflict(&engine);
-        let refused = cluster.try_open(follower, engine.clone()).await;
-        assert!(matches!(refused, Err(OpenError::Engine(EngineError::Damaged(_)))), "{what}: {refused:?}");
+        let refused = cluster.try_start_host(follower, engine.clone()).await;
+        assert!(matches!(refused, Err(OpenReplicaError::Engine(EngineError::Damaged(_)))), "{what}: {refused:?}");
         assert!(engine.damage().reported().is_some(), "{what}");
     }
     cluster.propose("the others go on").await;
@@ -132,7 +132,7 @@ async fn replica_stops_soon_after_startup_if_an_entry_in_the_middle_of_its_log_i
     for inflict in damages {
         let engine = copy(&sound);
         inflict(&engine, middle);
-        match cluster.try_open(follower, engine.clone()).await {
+        match cluster.try_start_host(follower, engine.clone()).await {
             Ok(()) => {
                 let mut leadership = cluster.group(follower).leadership();
                 leadership.wait_for(|now| *now == Leadership::Stopped).await.expect("it says so before it ends");
@@ -140,7 +140,9 @@ async fn replica_stops_soon_after_startup_if_an_entry_in_the_middle_of_its_log_i
                 cluster.kill(follower).await;
             }
             // Opening the replica may already read the damaged entry, and fail.
-            Err(refused) => assert!(matches!(refused, OpenError::Start(_) | OpenError::Engine(_)), "{refused:?}"),
+            Err(refused) => {
+                assert!(matches!(refused, OpenReplicaError::Start(_) | OpenReplicaError::Engine(_)), "{refused:?}")
+            }
         }
         assert!(engine.damage().reported().is_some());
         cluster.propose("the others go on").await;
@@ -150,11 +152,11 @@ async fn replica_stops_soon_after_startup_if_an_entry_in_the_middle_of_its_log_i
 #[tokio::test(flavor = "multi_thread")]
 async fn damage_in_a_store_stops_all_replicas_in_that_store() {
     let groups = vec![GROUP, GroupId(4), GroupId(5)];
-    let cluster = Cluster::start_groups(1, groups.clone(), RaftOptions::for_tests()).await;
+    let cluster = Cluster::start_with_groups(1, groups.clone(), RaftOptions::for_tests()).await;
     cluster.leader().await;
     cluster.hosts[&1].engine.damage().report("a block of another group");
     for group in groups {
-        let mut leadership = cluster.group_of(1, group).leadership();
+        let mut leadership = cluster.group_handle_on_host(1, group).leadership();
         leadership.wait_for(|now| *now == Leadership::Stopped).await.expect("it says so before it ends");
     }
     assert_replica_refuses_requests(&cluster, 1).await;
@@ -181,7 +183,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn entry_that_fails_to_apply_stops_replicas_without_marking_their_stores_damaged() {
     let other = GroupId(4);
-    let mut cluster = Cluster::start_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
+    let mut cluster = Cluster::start_with_groups(3, vec![GROUP, other], RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
     assert_eq!(propose(&cluster.group(leader), UNACCEPTABLE).await, Err(ProposeError::Unknown));
     // The first leader stops when it applies the bad entry. The next leader commits the same entry and also stops. The
@@ -204,11 +206,11 @@ async fn entry_that_fails_to_apply_stops_replicas_without_marking_their_stores_d
     // Restart the old leader, whose log still holds the entry that cannot be applied. The restart must not report the
     // store as damaged.
     let engine = cluster.kill(leader).await;
-    let opened = cluster.try_open(leader, engine.clone()).await;
-    assert!(matches!(opened, Ok(()) | Err(OpenError::Start(_))), "{opened:?}");
+    let opened = cluster.try_start_host(leader, engine.clone()).await;
+    assert!(matches!(opened, Ok(()) | Err(OpenReplicaError::Start(_))), "{opened:?}");
     assert_eq!(engine.damage().reported(), None);
 }
 
 fn leads(cluster: &Cluster, replica: u64, group: GroupId) -> bool {
-    matches!(*cluster.group_of(replica, group).leadership().borrow(), Leadership::Leader { .. })
+    matches!(*cluster.group_handle_on_host(replica, group).leadership().borrow(), Leadership::Leader { .. })
 }

@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 use crate::harness::{Cluster, GROUP, TIMEOUT, propose};
 
 /// Proposes sequentially at one replica until a proposal fails. Returns the acknowledged entries.
-fn keep_proposing(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
+fn propose_until_failure(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
     tokio::spawn(async move {
         let mut acknowledged = Vec::new();
         for round in 0.. {
@@ -40,7 +40,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
     let mut acknowledged = Vec::new();
     for round in ["first", "second", "third"] {
         let (leader, _) = cluster.leader().await;
-        let proposing = keep_proposing(cluster.group(leader), round);
+        let proposing = propose_until_failure(cluster.group(leader), round);
         let before = cluster.ledger(leader).len();
         cluster.until("proposals in work", || cluster.ledger(leader).len() > before + 100).await;
         let engine = cluster.cut_power(leader).await;
@@ -62,7 +62,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
 async fn acknowledged_entries_survive_a_power_cut_of_all_hosts() {
     let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (leader, _) = cluster.leader().await;
-    let proposing = keep_proposing(cluster.group(leader), "first");
+    let proposing = propose_until_failure(cluster.group(leader), "first");
     cluster.until("proposals in work", || cluster.ledger(leader).len() > 200).await;
     let mut engines = Vec::new();
     for replica in cluster.running() {

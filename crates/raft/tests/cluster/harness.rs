@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_raft::peers::PeerFuture;
 use conclave_raft::{
-    Committed, Group, LeaderTerm, Leadership, OpenError, PeerAddress, PeerCall, PeerError, PeerHandler, PeerTransport,
-    ProposeError, RaftNode, RaftOptions, Reply, StateMachine, StateMachineError, Step,
+    Committed, Group, LeaderTerm, Leadership, OpenReplicaError, PeerAddress, PeerCall, PeerError, PeerHandler,
+    PeerTransport, ProposeError, RaftNode, RaftOptions, Reply, StateMachine, StateMachineError, Step,
 };
 use conclave_storage::{EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
@@ -179,11 +179,11 @@ pub struct Cluster {
 impl Cluster {
     /// Starts `size` hosts that form one group.
     pub async fn start(size: u64, options: RaftOptions) -> Cluster {
-        Cluster::start_groups(size, vec![GROUP], options).await
+        Cluster::start_with_groups(size, vec![GROUP], options).await
     }
 
     /// Starts `size` hosts, each with a replica of every group in `groups`.
-    pub async fn start_groups(size: u64, groups: Vec<GroupId>, options: RaftOptions) -> Cluster {
+    pub async fn start_with_groups(size: u64, groups: Vec<GroupId>, options: RaftOptions) -> Cluster {
         let (disks_sync, _) = watch::channel(true);
         let mut cluster = Cluster { network: Arc::default(), options, hosts: BTreeMap::new(), groups, disks_sync };
         for replica in 1..=size {
@@ -198,11 +198,11 @@ impl Cluster {
 
     /// Starts a host from the data in `engine`.
     pub async fn open(&mut self, replica: u64, engine: Arc<MemoryEngine>) {
-        self.try_open(replica, engine).await.expect("a sound engine");
+        self.try_start_host(replica, engine).await.expect("a sound engine");
     }
 
     /// Starts a host from the data in `engine`. Returns an error if one of the host's replicas fails to open.
-    pub async fn try_open(&mut self, replica: u64, engine: Arc<MemoryEngine>) -> Result<(), OpenError> {
+    pub async fn try_start_host(&mut self, replica: u64, engine: Arc<MemoryEngine>) -> Result<(), OpenReplicaError> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
         let wire = Wire { network: self.network.clone(), from: address(replica) };
@@ -247,10 +247,10 @@ impl Cluster {
     }
 
     pub fn group(&self, replica: u64) -> Group {
-        self.group_of(replica, GROUP)
+        self.group_handle_on_host(replica, GROUP)
     }
 
-    pub fn group_of(&self, replica: u64, group: GroupId) -> Group {
+    pub fn group_handle_on_host(&self, replica: u64, group: GroupId) -> Group {
         self.hosts[&replica].groups[&group].clone()
     }
 
@@ -259,7 +259,7 @@ impl Cluster {
     }
 
     /// Waits until one of the hosts in `replicas` is the leader and has applied an entry of its own term.
-    pub async fn leader_of(&self, replicas: &[u64]) -> (u64, LeaderTerm) {
+    pub async fn wait_for_leader_among(&self, replicas: &[u64]) -> (u64, LeaderTerm) {
         let begun = Instant::now();
         loop {
             for replica in replicas {
@@ -273,7 +273,7 @@ impl Cluster {
     }
 
     pub async fn leader(&self) -> (u64, LeaderTerm) {
-        self.leader_of(&self.running()).await
+        self.wait_for_leader_among(&self.running()).await
     }
 
     /// Proposes at the current leader, retrying until the proposal is acknowledged. Returns its index.

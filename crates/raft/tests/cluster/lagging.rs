@@ -70,7 +70,7 @@ async fn cluster_with_lagging_follower(
     (cluster, away, engine)
 }
 
-async fn assert_catches_up(cluster: &Cluster, away: u64) {
+async fn assert_follower_catches_up(cluster: &Cluster, away: u64) {
     let last = cluster.propose("last").await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
@@ -95,7 +95,7 @@ async fn a_follower_catches_up_by_log_while_writes_go_on() {
         cluster.until("it has caught up", || behind(300)).await;
         let last = load.stop().await;
         cluster.applied(away, last).await;
-        assert_catches_up(&cluster, away).await;
+        assert_follower_catches_up(&cluster, away).await;
         assert_eq!(cluster.network.calls(SNAPSHOT_PART), 0, "the log is enough");
     }
 }
@@ -112,24 +112,24 @@ async fn a_follower_catches_up_by_snapshot_while_writes_go_on() {
         let last = load.stop().await;
         cluster.applied(away, last).await;
         assert!(cluster.network.calls(SNAPSHOT_PART) > 0);
-        assert_catches_up(&cluster, away).await;
+        assert_follower_catches_up(&cluster, away).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn restarted_host_catches_up_in_several_groups_by_snapshot() {
     let groups: Vec<GroupId> = (0..6).map(|number| GroupId(GROUP.0 + number)).collect();
-    let mut cluster = Cluster::start_groups(3, groups.clone(), fast_purging_options()).await;
+    let mut cluster = Cluster::start_with_groups(3, groups.clone(), fast_purging_options()).await;
     let leader_of = |cluster: &Cluster, group: GroupId| {
         let leads = |replica: &u64| {
-            matches!(*cluster.group_of(*replica, group).leadership().borrow(), Leadership::Leader { .. })
+            matches!(*cluster.group_handle_on_host(*replica, group).leadership().borrow(), Leadership::Leader { .. })
         };
         cluster.running().into_iter().find(leads)
     };
     let engine = cluster.kill(3).await;
     for (number, group) in groups.iter().enumerate() {
         cluster.until("a leader", || leader_of(&cluster, *group).is_some()).await;
-        let leader = cluster.group_of(leader_of(&cluster, *group).expect("just seen"), *group);
+        let leader = cluster.group_handle_on_host(leader_of(&cluster, *group).expect("just seen"), *group);
         // Give the groups very different snapshot sizes. When host 3 restarts, it accepts only one snapshot at a time,
         // so the groups' transfers must wait for each other.
         let payload = "x".repeat(1 << (2 * number + 6));
@@ -166,7 +166,7 @@ async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
     let engine = cluster.cut_power(away).await;
     cluster.network.intercept(None);
     cluster.open(away, engine).await;
-    assert_catches_up(&cluster, away).await;
+    assert_follower_catches_up(&cluster, away).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -178,9 +178,9 @@ async fn follower_catches_up_after_the_leader_dies_during_a_snapshot() {
     let (leader, _) = cluster.leader().await;
     let engine = cluster.kill(leader).await;
     cluster.network.intercept(None);
-    assert_catches_up(&cluster, away).await;
+    assert_follower_catches_up(&cluster, away).await;
     cluster.open(leader, engine).await;
-    assert_catches_up(&cluster, away).await;
+    assert_follower_catches_up(&cluster, away).await;
 }
 
 /// Flips a bit in a snapshot part, and optionally recomputes the part's checksum to match.
@@ -210,7 +210,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
             Some(if damages { damaged(call, fixes_checksum) } else { call })
         })));
         cluster.open(away, engine).await;
-        assert_catches_up(&cluster, away).await;
+        assert_follower_catches_up(&cluster, away).await;
         let parts_of_one = 16;
         assert!(parts.load(Ordering::SeqCst) > parts_of_one + 3, "it was sent twice");
         let wrong = cluster.ledger(away).into_iter().filter(|(_, payload)| payload.len() == 100 << 10);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use conclave_raft::{BarrierError, InitializeError, Leadership, ProposeError, RaftOptions};
+use conclave_raft::{InitializeGroupError, Leadership, ProposeError, RaftOptions, ReadBarrierError};
 use conclave_types::ReplicaId;
 use tokio::time::Instant;
 
@@ -14,9 +14,9 @@ async fn initializing_a_group_a_second_time_is_refused() {
     cluster.propose("first").await;
     assert!(cluster.group(1).is_initialized().await);
     let again = cluster.group(1).initialize([(ReplicaId(1), peer(1))].into()).await;
-    assert_eq!(again, Err(InitializeError::AlreadyInitialized));
+    assert_eq!(again, Err(InitializeGroupError::AlreadyInitialized));
     let foreign = cluster.group(1).initialize([(ReplicaId(2), peer(2))].into()).await;
-    assert!(matches!(foreign, Err(InitializeError::Members(_))));
+    assert!(matches!(foreign, Err(InitializeGroupError::Members(_))));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -31,7 +31,7 @@ async fn leadership_transfer_is_faster_than_an_election() {
     // An election would take at least 1.5 s (leader lease plus election timeout). A faster change of leader shows that
     // the transfer did not wait for an election timeout.
     assert!(took < Duration::from_millis(500), "took {took:?}");
-    let (after, _) = cluster.leader_of(&[target.0]).await;
+    let (after, _) = cluster.wait_for_leader_among(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");
 }
 
@@ -70,12 +70,12 @@ async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
     let outcome = propose(&cluster.group(deposed), "in doubt").await;
     assert_eq!(outcome, Err(ProposeError::Unknown));
     assert!(begun.elapsed() < Duration::from_secs(2), "told after {:?}", begun.elapsed());
-    assert_eq!(cluster.group(deposed).read_barrier().await, Err(BarrierError::NoQuorum));
+    assert_eq!(cluster.group(deposed).read_barrier().await, Err(ReadBarrierError::NoQuorum));
     let leadership = cluster.group(deposed).leadership().borrow().clone();
     assert!(matches!(leadership, Leadership::Follower { .. }), "{leadership:?}");
 
     let others: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != deposed).collect();
-    let (successor, later) = cluster.leader_of(&others).await;
+    let (successor, later) = cluster.wait_for_leader_among(&others).await;
     assert!(later > term);
     let index = propose(&cluster.group(successor), "afterwards").await.expect("a majority");
     cluster.network.restore(deposed);

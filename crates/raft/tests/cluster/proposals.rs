@@ -45,7 +45,7 @@ async fn proposal_that_requires_an_earlier_leader_term_is_refused() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
     let (first, earlier) = cluster.leader().await;
     cluster.group(first).transfer_leader().await.expect("followers have the whole log");
-    let (second, now) = cluster.leader_of(&cluster.running()).await;
+    let (second, now) = cluster.wait_for_leader_among(&cluster.running()).await;
     assert_ne!(earlier, now);
     let group = cluster.group(second);
     let refused = group.propose(Bytes::from("late"), Some(earlier)).await.map(|_| ()).expect_err("bound to another");

@@ -6,7 +6,7 @@ use crate::harness::{Cluster, propose};
 
 const SNAPSHOT_PART: u32 = 5;
 
-async fn propose_many(cluster: &Cluster, count: usize) -> u64 {
+async fn propose_entries(cluster: &Cluster, count: usize) -> u64 {
     let (leader, _) = cluster.leader().await;
     let group = cluster.group(leader);
     let mut last = 0;
@@ -22,7 +22,7 @@ async fn propose_many(cluster: &Cluster, count: usize) -> u64 {
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_at_the_entry_limit() {
     let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
-    let last = propose_many(&cluster, 1_000).await;
+    let last = propose_entries(&cluster, 1_000).await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
         let options = &cluster.options;
@@ -71,7 +71,7 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
         ..RaftOptions::for_tests()
     };
     let mut cluster = Cluster::start(3, options).await;
-    let last = propose_many(&cluster, 300).await;
+    let last = propose_entries(&cluster, 300).await;
     for replica in cluster.running() {
         let purged = || cluster.group(replica).status().purged.is_some_and(|purged| purged + 60 > last);
         cluster.until("a purge", purged).await;
@@ -80,7 +80,7 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     let engine = cluster.kill(away).await;
-    let last = propose_many(&cluster, 300).await;
+    let last = propose_entries(&cluster, 300).await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
         assert!(cluster.group(replica).status().purged.is_some_and(|purged| purged + 300 <= last));
@@ -124,7 +124,7 @@ async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     let engine = cluster.kill(away).await;
-    propose_many(&cluster, 600).await;
+    propose_entries(&cluster, 600).await;
     cluster.until("a purge", || cluster.group(leader).status().purged.is_some_and(|purged| purged > 300)).await;
     cluster.open(away, engine).await;
     let last = cluster.propose("last").await;

@@ -14,7 +14,7 @@ use std::str::FromStr;
 use bytes::Bytes;
 use conclave_proto::wire::{Fields, Malformed, Value};
 use conclave_room::operation::{
-    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, LeaseItems, SendItems, SendRun, UpdateRoom,
+    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, LeaseItems, MergedSends, SendItems, UpdateRoom,
 };
 use conclave_room::{Advance, Command, MessageRetention, Operation, Receiver, Stamp};
 use conclave_types::{
@@ -38,7 +38,7 @@ pub(super) fn batch(entry: &Bytes) -> Decoded<(Stamp, Vec<Command>)> {
     let (mut schema, mut time) = (0, Timestamp(0));
     for field in Fields::of(entry) {
         match field? {
-            (1, value) => schema = u32_of(value)?,
+            (1, value) => schema = decode_u32_field(value)?,
             (2, value) => time = Timestamp(value.uint()?),
             // Field 3 is a command. The encoder writes the schema number before the commands, so `schema` is already
             // set. Decode the command only if this software version supports the schema.
@@ -139,7 +139,7 @@ impl Decoder<'_> {
     }
 
     fn update_room(&self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut expected_etag) = (RoomFields::default(), None);
+        let (mut room, mut expected_etag) = (RoomUidFields::default(), None);
         let (mut metadata, mut annotations, mut retention) = (None, None, None);
         for field in Fields::of(body) {
             match field? {
@@ -156,7 +156,7 @@ impl Decoder<'_> {
     }
 
     fn attach_session(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut session, mut owner) = (RoomFields::default(), None, "");
+        let (mut room, mut session, mut owner) = (RoomUidFields::default(), None, "");
         let (mut presented, mut issued, mut unacknowledged) = (0, 0, false);
         for field in Fields::of(body) {
             match field? {
@@ -182,7 +182,7 @@ impl Decoder<'_> {
     }
 
     fn send_items(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut create, mut sender) = (RoomFields::default(), "", false, "");
+        let (mut room, mut queue, mut create, mut sender) = (RoomUidFields::default(), "", false, "");
         let (mut items, mut options) = (Vec::with_capacity(1), Vec::new());
         for field in Fields::of(body) {
             match field? {
@@ -206,19 +206,19 @@ impl Decoder<'_> {
         }))
     }
 
-    /// Decodes a `SendRun`: several queue sends of one session, combined into one command. A `SendRun` uses the same
+    /// Decodes a `MergedSends`: several queue sends of one session, combined into one command. A `MergedSends` uses the same
     /// protobuf message as `SendItems`, with one item per send.
     fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {
-                Ok(Operation::SendRun(SendRun { room, queue, create, sender, items }))
+                Ok(Operation::MergedSends(MergedSends { room, queue, create, sender, items }))
             }
             _ => Err(Malformed("an item of a run asks for something").into()),
         }
     }
 
     fn lease_items(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut create, mut again) = (RoomFields::default(), "", false, false);
+        let (mut room, mut queue, mut create, mut again) = (RoomUidFields::default(), "", false, false);
         let (mut max_items, mut lease_ms, mut consumer) = (0, 0, "");
         let (mut receiver, mut take, mut window) = (Receiver::Unnamed, false, 0);
         for field in Fields::of(body) {
@@ -227,14 +227,14 @@ impl Decoder<'_> {
                 (2, value) => room.number = value.uint()?,
                 (3, value) => queue = value.text()?,
                 (4, value) => create = value.flag()?,
-                (5, value) => max_items = u32_of(value)?,
+                (5, value) => max_items = decode_u32_field(value)?,
                 (6, value) => lease_ms = value.uint()?,
                 (7, value) => consumer = value.text()?,
                 (8, value) => receiver = session_receiver(value.bytes()?)?,
                 (9, value) => receiver = self.request_receiver(value.bytes()?)?,
                 (10, value) => again = value.flag()?,
                 (11, value) => take = value.flag()?,
-                (12, value) => window = u32_of(value)?,
+                (12, value) => window = decode_u32_field(value)?,
                 (13, value) => receiver = self.consumer_receiver(value.bytes()?)?,
                 (number, _) => return Err(unknown("LeaseItemsOperation", number)),
             }
@@ -266,7 +266,7 @@ impl Decoder<'_> {
     }
 
     fn ack_deliveries(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue) = (RoomFields::default(), "");
+        let (mut room, mut queue) = (RoomUidFields::default(), "");
         let mut deliveries = Vec::with_capacity(1);
         for field in Fields::of(body) {
             match field? {
@@ -286,23 +286,23 @@ impl Decoder<'_> {
     }
 
     fn participant(&mut self, text: &str) -> Decoded<ParticipantName> {
-        parse_cached(&mut self.participant, text, ParticipantName::as_str)
+        parse_name_or_reuse_last(&mut self.participant, text, ParticipantName::as_str)
     }
 
     fn project(&mut self, text: &str) -> Decoded<ProjectId> {
-        parse_cached(&mut self.project, text, ProjectId::as_str)
+        parse_name_or_reuse_last(&mut self.project, text, ProjectId::as_str)
     }
 
     fn queue(&mut self, text: &str) -> Decoded<QueueName> {
-        parse_cached(&mut self.queue, text, QueueName::as_str)
+        parse_name_or_reuse_last(&mut self.queue, text, QueueName::as_str)
     }
 
     fn document(&mut self, text: &str) -> Decoded<DocumentPath> {
-        parse_cached(&mut self.document, text, DocumentPath::as_str)
+        parse_name_or_reuse_last(&mut self.document, text, DocumentPath::as_str)
     }
 }
 
-fn parse_cached<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
+fn parse_name_or_reuse_last<N>(last: &mut Option<N>, text: &str, as_str: impl Fn(&N) -> &str) -> Decoded<N>
 where
     N: Clone + FromStr<Err = NameError>,
 {
@@ -326,7 +326,7 @@ fn message_retention(body: &[u8]) -> Decoded<MessageRetention> {
 }
 
 fn delete_room(body: &[u8]) -> Decoded<Operation> {
-    let (mut room, mut expected_etag) = (RoomFields::default(), None);
+    let (mut room, mut expected_etag) = (RoomUidFields::default(), None);
     for field in Fields::of(body) {
         match field? {
             (1, value) => room.slot = value.uint()?,
@@ -356,7 +356,7 @@ fn acked(body: &[u8]) -> Decoded<DeliveryId> {
     for field in Fields::of(body) {
         match field? {
             (1, value) => delivery.item = value.uint()?,
-            (2, value) => delivery.attempt = u32_of(value)?,
+            (2, value) => delivery.attempt = decode_u32_field(value)?,
             (number, _) => return Err(unknown("AckedDelivery", number)),
         }
     }
@@ -367,7 +367,7 @@ fn advance(body: &[u8]) -> Decoded<Operation> {
     let mut limit = 0;
     for field in Fields::of(body) {
         match field? {
-            (1, value) => limit = u32_of(value)?,
+            (1, value) => limit = decode_u32_field(value)?,
             (number, _) => return Err(unknown("AdvanceOperation", number)),
         }
     }
@@ -399,12 +399,12 @@ fn label(entry: &[u8]) -> Decoded<(String, String)> {
 }
 
 #[derive(Default)]
-struct RoomFields {
+struct RoomUidFields {
     slot: u64,
     number: u64,
 }
 
-impl RoomFields {
+impl RoomUidFields {
     fn uid(self) -> Decoded<RoomUid> {
         room_uid(self.slot, self.number)
     }
@@ -415,6 +415,6 @@ fn session_id(value: Value<'_>) -> Decoded<SessionId> {
     Ok(SessionId(bytes))
 }
 
-fn u32_of(value: Value<'_>) -> Decoded<u32> {
+fn decode_u32_field(value: Value<'_>) -> Decoded<u32> {
     Ok(u32::try_from(value.uint()?).map_err(|_| Malformed("a number is over 32 bits"))?)
 }

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_room::operation::{
-    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, ExtendLeases, LeaseItems, NackDeliveries, PostMessage,
-    PushUpdate, SendItems, SendRun, UpdateRoom,
+    AckDeliveries, AttachSession, CreateRoom, DeleteRoom, ExtendLeases, LeaseItems, MergedSends, NackDeliveries,
+    PostMessage, PushUpdate, SendItems, UpdateRoom,
 };
 use conclave_room::{Advance, Command, MessageRetention, Operation, Origin, Receiver, Stamp};
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid, UpdateClocks};
@@ -22,7 +22,7 @@ pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
     uint(out, 2, stamp.time.0);
     let mut before = PreviousCommands::default();
     for command in commands {
-        nested(out, 3, expected_bytes(command), |out| {
+        nested(out, 3, estimate_encoded_command_bytes(command), |out| {
             if !before.try_encode_short_origin(out, &command.origin) {
                 origin(out, &command.origin);
             }
@@ -36,18 +36,18 @@ pub(super) fn batch(out: &mut Vec<u8>, stamp: Stamp, commands: &[Command]) {
 
 /// Estimates the encoded size of a command. The estimate only affects how much memory is reserved, never the encoded
 /// bytes.
-pub(super) fn expected_bytes(command: &Command) -> usize {
+pub(super) fn estimate_encoded_command_bytes(command: &Command) -> usize {
     const SMALL_FIELDS: usize = 24;
-    SMALL_FIELDS + operation_bytes(&command.operation)
+    SMALL_FIELDS + estimate_encoded_operation_bytes(&command.operation)
 }
 
-fn operation_bytes(operation: &Operation) -> usize {
+fn estimate_encoded_operation_bytes(operation: &Operation) -> usize {
     const SMALL_FIELDS: usize = 40;
     match operation {
         Operation::SendItems(SendItems { items, options, .. }) => {
             items.iter().map(|item| item.len() + 3).sum::<usize>() + options.len() * SMALL_FIELDS + SMALL_FIELDS
         }
-        Operation::SendRun(SendRun { items, .. }) => {
+        Operation::MergedSends(MergedSends { items, .. }) => {
             items.iter().map(|item| item.len() + 3).sum::<usize>() + SMALL_FIELDS
         }
         Operation::AckDeliveries(AckDeliveries { deliveries, .. })
@@ -86,7 +86,7 @@ fn origin(out: &mut Vec<u8>, origin: &Origin) {
 }
 
 fn operation(out: &mut Vec<u8>, operation: &Operation) {
-    let expected = operation_bytes(operation);
+    let expected = estimate_encoded_operation_bytes(operation);
     match operation {
         Operation::CreateRoom(CreateRoom { slot, project, room, metadata, annotations }) => {
             nested(out, 10, expected, |out| {
@@ -102,13 +102,13 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 room(out, *uid);
                 metadata.iter().for_each(|entries| labels(out, 3, entries));
                 annotations.iter().for_each(|entries| labels(out, 4, entries));
-                optional_uint(out, 5, *expected_etag);
+                encode_optional_uint(out, 5, *expected_etag);
                 kept.iter().for_each(|kept| retention(out, kept));
             });
         }
         Operation::DeleteRoom(DeleteRoom { room: uid, expected_etag }) => nested(out, 12, expected, |out| {
             room(out, *uid);
-            optional_uint(out, 3, *expected_etag);
+            encode_optional_uint(out, 3, *expected_etag);
         }),
         Operation::AttachSession(AttachSession { room: uid, session, owner, presented, issued, unacknowledged }) => {
             nested(out, 13, expected, |out| {
@@ -126,7 +126,7 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
                 options.iter().for_each(|(index, options)| queues::item_options(out, *index, options));
             });
         }
-        Operation::SendRun(SendRun { room, queue, create, sender, items }) => {
+        Operation::MergedSends(MergedSends { room, queue, create, sender, items }) => {
             nested(out, 34, expected, |out| send(out, *room, queue, *create, sender, items));
         }
         Operation::LeaseItems(LeaseItems {
@@ -221,7 +221,7 @@ fn retention(out: &mut Vec<u8>, retention: &MessageRetention) {
     nested(out, 6, 0, |out| {
         uint(out, 1, retention.max_messages);
         uint(out, 2, retention.max_bytes);
-        optional_uint(out, 3, retention.max_age_ms);
+        encode_optional_uint(out, 3, retention.max_age_ms);
     });
 }
 
@@ -274,11 +274,11 @@ const LENGTH_DELIMITED: u32 = 2;
 
 fn uint(out: &mut Vec<u8>, field: u32, value: u64) {
     if value != 0 {
-        optional_uint(out, field, Some(value));
+        encode_optional_uint(out, field, Some(value));
     }
 }
 
-fn optional_uint(out: &mut Vec<u8>, field: u32, value: Option<u64>) {
+fn encode_optional_uint(out: &mut Vec<u8>, field: u32, value: Option<u64>) {
     if let Some(value) = value {
         encode_varint(u64::from(field << 3 | VARINT), out);
         encode_varint(value, out);

@@ -12,7 +12,7 @@ use conclave_room::operation::{
     AddToEntry, CancelItems, CreateDocument, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteVersion,
     MoveItems, PurgeItems, PutEntry, RecordStreamEvent, RenameDocument, UpdateStateLimits,
 };
-use conclave_room::{Operation, StreamEvent};
+use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
 use prost::Message;
 
@@ -45,7 +45,7 @@ macro_rules! rare_operations {
 
         pub(super) fn decode(field: u32, body: &[u8]) -> Decoded<Operation> {
             match field {
-                $($field => $name::from_message(decode_strictly(concat!(stringify!($name), "Operation"), body)?).map(Into::into),)*
+                $($field => $name::from_message(decode_rejecting_unknown_fields(concat!(stringify!($name), "Operation"), body)?).map(Into::into),)*
                 _ => Err(unknown("Command", field)),
             }
         }
@@ -71,7 +71,7 @@ rare_operations! {
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.
-fn decode_strictly<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
+fn decode_rejecting_unknown_fields<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
     let message = M::decode(body).map_err(|_| Malformed("an operation is not the message of its field"))?;
     if message.encoded_len() == body.len() {
         return Ok(message);
@@ -257,9 +257,9 @@ impl Rare for RecordStreamEvent {
 
     fn to_message(&self) -> Self::Message {
         let event = match self.event {
-            StreamEvent::Started => 1,
-            StreamEvent::Resumed => 2,
-            StreamEvent::Disconnected => 3,
+            ConsumerStreamEvent::Started => 1,
+            ConsumerStreamEvent::Resumed => 2,
+            ConsumerStreamEvent::Disconnected => 3,
         };
         Self::Message {
             slot: self.room.slot.0.into(),
@@ -273,9 +273,9 @@ impl Rare for RecordStreamEvent {
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
         let event = match message.event {
-            1 => StreamEvent::Started,
-            2 => StreamEvent::Resumed,
-            3 => StreamEvent::Disconnected,
+            1 => ConsumerStreamEvent::Started,
+            2 => ConsumerStreamEvent::Resumed,
+            3 => ConsumerStreamEvent::Disconnected,
             _ => return Err(Malformed("unknown stream event").into()),
         };
         Ok(RecordStreamEvent {

@@ -8,7 +8,7 @@ use conclave_room::operation::{
     PostMessage, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, EntryCondition, EntryWrite, MessageRetention, Operation, Origin, SessionFrame, StreamEvent,
+    Advance, ConsumerStreamEvent, EntryCondition, EntryWrite, MessageRetention, Operation, Origin, SessionFrame,
 };
 use conclave_types::{
     AddedClocks, AttachmentNumber, DeliveryId, ParticipantName, RequiredClock, Revision, RoomNumber, RoomUid, Sequence,
@@ -297,7 +297,9 @@ fn encoding_of_consumer_start_resume_and_disconnect_events_is_stable() {
             event,
         })
     };
-    for (event, number) in [(StreamEvent::Started, 1), (StreamEvent::Resumed, 2), (StreamEvent::Disconnected, 3)] {
+    for (event, number) in
+        [(ConsumerStreamEvent::Started, 1), (ConsumerStreamEvent::Resumed, 2), (ConsumerStreamEvent::Disconnected, 3)]
+    {
         let command = Command { origin: Origin::Host, operation: note(event) };
         let entry = format!("080710011a1a0a009a0215080710ac021a046a6f62732201772a0361646130{number:02}");
         assert_eq!(hex(&encode_batch(Timestamp(1), &[command])), entry);

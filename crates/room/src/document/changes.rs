@@ -79,13 +79,13 @@ impl Record for ChangeRecord {
 
 /// Summary of the document creations, renames and deletions that are stored for a room.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct DocumentChanges {
+pub(crate) struct PathChangeSummary {
     pub count: u64,
     /// Revision of the newest change that was trimmed, or 0 if none was.
     pub trimmed_to: Revision,
 }
 
-impl Record for DocumentChanges {
+impl Record for PathChangeSummary {
     const NAME: &'static str = "document changes";
 
     fn write(&self, writer: &mut Writer) {
@@ -94,7 +94,7 @@ impl Record for DocumentChanges {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(DocumentChanges { count: reader.varint()?, trimmed_to: reader.revision()? })
+        Ok(PathChangeSummary { count: reader.varint()?, trimmed_to: reader.revision()? })
     }
 }
 
@@ -123,13 +123,13 @@ pub(crate) fn record(
 fn delete_oldest_path_change(
     state: &mut State<'_>,
     room: RoomUid,
-    changes: &mut DocumentChanges,
+    changes: &mut PathChangeSummary,
 ) -> Result<(), TableError> {
-    let range = state.keys.document_changes_after(room, changes.trimmed_to);
+    let range = state.keys.path_change_key_range_after(room, changes.trimmed_to);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
-    let (oldest, _) = oldest.ok_or_else(|| damaged(DocumentChanges::NAME, "fewer are stored than it counts"))?;
+    let (oldest, _) = oldest.ok_or_else(|| damaged(PathChangeSummary::NAME, "fewer are stored than it counts"))?;
     changes.count -= 1;
-    changes.trimmed_to = Keys::parse_revision(&oldest)?;
+    changes.trimmed_to = Keys::parse_trailing_revision(&oldest)?;
     state.overlay.delete(oldest.into());
     Ok(())
 }
@@ -157,8 +157,8 @@ mod tests {
         for record in [created, renamed, deleted] {
             assert_eq!(ChangeRecord::decode(record.encode()), Ok(record));
         }
-        let changes = DocumentChanges { count: 3, trimmed_to: Revision(300) };
+        let changes = PathChangeSummary { count: 3, trimmed_to: Revision(300) };
         assert_eq!(&changes.encode()[..], [1, 3, 0xac, 2]);
-        assert_eq!(DocumentChanges::decode(changes.encode()), Ok(changes));
+        assert_eq!(PathChangeSummary::decode(changes.encode()), Ok(changes));
     }
 }

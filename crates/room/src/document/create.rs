@@ -26,7 +26,7 @@ impl Apply for CreateDocument {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let CreateDocument { room, ref path } = self;
-        let document = Document::find_or_begin(state, room, path)?;
+        let document = Document::find_or_prepare_new(state, room, path)?;
         let (number, created) = (document.number, document.is_new);
         let revision = if created { document.store(state)? } else { document.header.revision };
         Ok(Outcome::DocumentReady { document: number, created, revision })

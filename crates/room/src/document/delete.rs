@@ -22,12 +22,12 @@ const STEP_KEYS: usize = 384;
 
 /// Record that marks a deleted document until all of its Yjs clocks and saved versions are removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct DroppedDocument {
+pub(crate) struct DeletedDocumentMarker {
     /// Deadline of the timer that runs the next cleanup step.
     pub due: Timestamp,
 }
 
-impl Record for DroppedDocument {
+impl Record for DeletedDocumentMarker {
     const NAME: &'static str = "dropped document";
 
     fn write(&self, writer: &mut Writer) {
@@ -35,7 +35,7 @@ impl Record for DroppedDocument {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(DroppedDocument { due: reader.time()? })
+        Ok(DeletedDocumentMarker { due: reader.time()? })
     }
 }
 
@@ -75,21 +75,21 @@ impl Apply for DeleteDocument {
 
 fn schedule_document_cleanup(state: &mut State<'_>, room: RoomUid, document: DocumentNumber, due: Timestamp) {
     state.schedule(due, &Due::Dropped(room, document));
-    state.overlay.put(state.keys.dropped_document(room, document), DroppedDocument { due }.encode());
+    state.overlay.put(state.keys.deleted_document_marker_key(room, document), DeletedDocumentMarker { due }.encode());
 }
 
 /// Removes clocks and versions of a deleted document, as many as the budget allows.
-pub(crate) fn delete_clocks_and_versions_step(
+pub(crate) fn delete_batch_of_clocks_and_versions(
     state: &mut State<'_>,
     deadline: Timestamp,
     room: RoomUid,
     document: DocumentNumber,
     budget: &mut Budget,
 ) -> Result<(), TableError> {
-    let record = state.keys.dropped_document(room, document);
-    match load::<DroppedDocument>(&state.overlay, &record)? {
+    let record = state.keys.deleted_document_marker_key(room, document);
+    match load::<DeletedDocumentMarker>(&state.overlay, &record)? {
         Some(dropped) if dropped.due == deadline => {}
-        _ => return Err(damaged(DroppedDocument::NAME, "missing, or due at another time")),
+        _ => return Err(damaged(DeletedDocumentMarker::NAME, "missing, or due at another time")),
     }
     state.unschedule(deadline, &Due::Dropped(room, document));
 
@@ -119,8 +119,8 @@ mod tests {
 
     #[test]
     fn record_encoding_is_stable() {
-        let dropped = DroppedDocument { due: Timestamp(300) };
+        let dropped = DeletedDocumentMarker { due: Timestamp(300) };
         assert_eq!(&dropped.encode()[..], [1, 0xac, 2]);
-        assert_eq!(DroppedDocument::decode(dropped.encode()), Ok(dropped));
+        assert_eq!(DeletedDocumentMarker::decode(dropped.encode()), Ok(dropped));
     }
 }

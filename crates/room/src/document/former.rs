@@ -80,7 +80,7 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    fn forget_at(&self) -> Timestamp {
+    fn removal_record_expiry_time(&self) -> Timestamp {
         self.time.plus_ms(FORMER_DOCUMENT_MS)
     }
 }
@@ -136,7 +136,7 @@ pub(crate) fn remember(
         return Ok(());
     }
     let clients = clients(state, room, document)?;
-    record_clients_of_removed_document(state, room, path, clients)
+    store_yjs_client_ids_of_removed_document(state, room, path, clients)
 }
 
 /// Returns the Yjs client ids that identify a document, in ascending order.
@@ -150,7 +150,7 @@ pub(crate) fn clients(
 
 /// Stores the Yjs client ids of a deleted or renamed document. Unlike [`remember`], takes the ids as an argument.
 /// Requires feature level 2.
-pub(crate) fn record_clients_of_removed_document(
+pub(crate) fn store_yjs_client_ids_of_removed_document(
     state: &mut State<'_>,
     room: RoomUid,
     path: &DocumentPath,
@@ -170,36 +170,38 @@ pub(crate) fn record_clients_of_removed_document(
         state.schedule(due, &Due::Former(names.clone()));
         Departures { count: 0, last: 0, from: 1, due }
     });
-    evict_oldest_removed_document_of_path(state, &names, path, &mut departures)?;
-    evict_oldest_removed_document_of_room(state, &names, &mut departures)?;
+    forget_oldest_removed_document_if_path_at_limit(state, &names, path, &mut departures)?;
+    forget_oldest_removed_document_if_room_at_limit(state, &names, &mut departures)?;
 
     departures.last += 1;
     departures.count += 1;
     let departure = Departure { time, path: path.clone() };
-    state.overlay.put(state.keys.former_document(&names, path, departures.last), FormerDocument { clients }.encode());
+    state
+        .overlay
+        .put(state.keys.former_document_key(&names, path, departures.last), FormerDocument { clients }.encode());
     state.overlay.put(state.keys.departure(&names, departures.last), departure.encode());
     state.overlay.put(state.keys.departures(&names), departures.encode());
     Ok(())
 }
 
 /// Forgets the oldest deleted or renamed document of a path if the per-path limit is reached.
-fn evict_oldest_removed_document_of_path(
+fn forget_oldest_removed_document_if_path_at_limit(
     state: &mut State<'_>,
     names: &[u8],
     path: &DocumentPath,
     departures: &mut Departures,
 ) -> Result<(), TableError> {
-    let range = state.keys.former_documents(names, path, departures.from);
+    let range = state.keys.former_documents_key_range(names, path, departures.from);
     let known: Vec<_> =
         state.overlay.scan(&range.start, &range.end).take(MAX_PER_PATH).collect::<Result<_, TableError>>()?;
     if let Some((oldest, _)) = known.first().filter(|_| known.len() >= MAX_PER_PATH) {
-        forget(state, names, Keys::parse_item(oldest)?, path, departures);
+        forget(state, names, Keys::parse_trailing_number(oldest)?, path, departures);
     }
     Ok(())
 }
 
 /// Forgets the oldest deleted or renamed document of a room if the per-room limit is reached.
-fn evict_oldest_removed_document_of_room(
+fn forget_oldest_removed_document_if_room_at_limit(
     state: &mut State<'_>,
     names: &[u8],
     departures: &mut Departures,
@@ -207,16 +209,16 @@ fn evict_oldest_removed_document_of_room(
     if departures.count < MAX_PER_ROOM {
         return Ok(());
     }
-    let range = state.keys.document_removals_range_from(names, departures.from);
+    let range = state.keys.document_removal_key_range_from(names, departures.from);
     let oldest = state.overlay.scan(&range.start, &range.end).next().transpose()?;
     let (key, value) = oldest.ok_or_else(|| damaged(Departures::NAME, "there are fewer than it says"))?;
-    departures.from = Keys::parse_item(&key)?;
+    departures.from = Keys::parse_trailing_number(&key)?;
     forget(state, names, departures.from, &Departure::decode(value)?.path, departures);
     Ok(())
 }
 
 fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath, departures: &mut Departures) {
-    state.overlay.delete(state.keys.former_document(names, path, number));
+    state.overlay.delete(state.keys.former_document_key(names, path, number));
     state.overlay.delete(state.keys.departure(names, number));
     departures.count = departures.count.saturating_sub(1);
     if departures.from == number {
@@ -237,15 +239,15 @@ pub(crate) fn expire_removed_document_records(
         _ => return Err(damaged(Departures::NAME, "missing, or due at another time")),
     };
     state.unschedule(deadline, &Due::Former(names.clone()));
-    let range = state.keys.document_removals_range_from(&names, departures.from);
+    let range = state.keys.document_removal_key_range_from(&names, departures.from);
     let oldest: Vec<_> =
         state.overlay.scan(&range.start, &range.end).take(budget.left() + 1).collect::<Result<_, TableError>>()?;
     for (key, value) in oldest {
-        let (number, departure) = (Keys::parse_item(&key)?, Departure::decode(value)?);
-        if departure.forget_at() > clock || budget.left() == 0 {
+        let (number, departure) = (Keys::parse_trailing_number(&key)?, Departure::decode(value)?);
+        if departure.removal_record_expiry_time() > clock || budget.left() == 0 {
             // If this record has already expired, use the current time as the deadline, so that other due timers run
             // first.
-            departures.due = departure.forget_at().max(clock);
+            departures.due = departure.removal_record_expiry_time().max(clock);
             state.schedule(departures.due, &Due::Former(names));
             state.overlay.put(summary, departures.encode());
             return Ok(());

@@ -47,7 +47,7 @@ impl Apply for PushUpdate {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         state.attribute_command_to(&self.author);
         let document = match self.create {
-            true => Document::find_or_begin(state, self.room, &self.path)?,
+            true => Document::find_or_prepare_new(state, self.room, &self.path)?,
             false => Document::find(state, self.room, &self.path)?,
         };
         let (room, number) = (self.room, document.number);

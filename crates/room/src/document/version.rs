@@ -76,7 +76,7 @@ pub(crate) fn versions(
     let range = keys.document_versions(room, document);
     let record = |pair: Result<(Bytes, Bytes), TableError>| {
         let (key, value) = pair?;
-        Ok((Keys::parse_revision(&key)?, VersionRecord::decode(value)?))
+        Ok((Keys::parse_trailing_revision(&key)?, VersionRecord::decode(value)?))
     };
     reads.scan(&range.start, &range.end).map(record).collect()
 }

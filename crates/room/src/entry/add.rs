@@ -28,7 +28,8 @@ impl Apply for AddToEntry {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let AddToEntry { write, delta, ttl_ms } = self;
         let previous = write.begin(state)?;
-        let sum = previous.as_ref().map_or(Ok(0), integer_of)?.checked_add(delta).ok_or(Refusal::IntegerOverflow)?;
+        let sum =
+            previous.as_ref().map_or(Ok(0), parse_integer_value)?.checked_add(delta).ok_or(Refusal::IntegerOverflow)?;
         let new_expire_time = ttl_ms.map(|ttl_ms| state.clock().plus_ms(ttl_ms));
         let content = Content {
             value: sum.to_string().into(),
@@ -42,7 +43,7 @@ impl Apply for AddToEntry {
 
 /// Parses an entry's value as an integer. Ignores surrounding white space, because a value piped from the shell's
 /// `echo` ends with a newline.
-fn integer_of(entry: &Entry) -> Result<i64, Refusal> {
+fn parse_integer_value(entry: &Entry) -> Result<i64, Refusal> {
     let text = std::str::from_utf8(entry.value.trim_ascii()).ok();
     text.and_then(|text| text.parse().ok()).ok_or(Refusal::NotAnInteger)
 }

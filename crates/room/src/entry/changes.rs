@@ -39,15 +39,15 @@ pub(crate) struct ChangeRecord {
     pub time: Timestamp,
     /// Participant that made the change, or `None` if the entry expired.
     pub participant: Option<ParticipantName>,
-    kind: StoredKind,
+    kind: StoredChangeKind,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum StoredKind {
+enum StoredChangeKind {
     /// Holds the encoded entry.
     WrittenInline(Bytes),
     /// The entry was too large to store inline. The encoded entry has `bytes` bytes and is stored under
-    /// [`Keys::changed_entry`].
+    /// [`Keys::large_changed_entry_key`].
     WrittenSeparately {
         bytes: u64,
     },
@@ -59,9 +59,9 @@ impl ChangeRecord {
     /// Returns the size of this change, as counted towards the room's `max_change_bytes` limit.
     pub fn size_bytes(&self) -> u64 {
         let entry_bytes = match &self.kind {
-            StoredKind::WrittenInline(entry) => entry.len() as u64,
-            StoredKind::WrittenSeparately { bytes } => *bytes,
-            StoredKind::Deleted | StoredKind::Expired => 0,
+            StoredChangeKind::WrittenInline(entry) => entry.len() as u64,
+            StoredChangeKind::WrittenSeparately { bytes } => *bytes,
+            StoredChangeKind::Deleted | StoredChangeKind::Expired => 0,
         };
         self.key.as_bytes().len() as u64 + entry_bytes
     }
@@ -76,11 +76,13 @@ impl ChangeRecord {
         revision: Revision,
     ) -> Result<EntryChange, TableError> {
         let entry = match &self.kind {
-            StoredKind::WrittenInline(entry) => Entry::decode(entry.clone())?,
-            StoredKind::WrittenSeparately { .. } => load(reads, &keys.changed_entry(room, revision))?
-                .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?,
-            StoredKind::Deleted => return Ok(EntryChange::Deleted),
-            StoredKind::Expired => return Ok(EntryChange::Expired),
+            StoredChangeKind::WrittenInline(entry) => Entry::decode(entry.clone())?,
+            StoredChangeKind::WrittenSeparately { .. } => {
+                load(reads, &keys.large_changed_entry_key(room, revision))?
+                    .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?
+            }
+            StoredChangeKind::Deleted => return Ok(EntryChange::Deleted),
+            StoredChangeKind::Expired => return Ok(EntryChange::Expired),
         };
         Ok(EntryChange::Written(Box::new(entry)))
     }
@@ -97,17 +99,17 @@ pub(super) fn record(
 ) -> Result<(), TableError> {
     let kind = match &change {
         EntryChange::Written(entry) => match entry.encode() {
-            entry if entry.len() <= MAX_INLINE_BYTES => StoredKind::WrittenInline(entry),
+            entry if entry.len() <= MAX_INLINE_BYTES => StoredChangeKind::WrittenInline(entry),
             entry => {
                 let bytes = entry.len() as u64;
-                state.overlay.put(state.keys.changed_entry(room, revision), entry);
-                StoredKind::WrittenSeparately { bytes }
+                state.overlay.put(state.keys.large_changed_entry_key(room, revision), entry);
+                StoredChangeKind::WrittenSeparately { bytes }
             }
         },
-        EntryChange::Deleted => StoredKind::Deleted,
-        EntryChange::Expired => StoredKind::Expired,
+        EntryChange::Deleted => StoredChangeKind::Deleted,
+        EntryChange::Expired => StoredChangeKind::Expired,
     };
-    let participant = state.actor().participant.clone().filter(|_| kind != StoredKind::Expired);
+    let participant = state.actor().participant.clone().filter(|_| kind != StoredChangeKind::Expired);
     let record = ChangeRecord { key: key.clone(), time: state.clock(), participant, kind };
     state.overlay.put(state.keys.entry_change(room, revision), record.encode());
     header.changes += 1;
@@ -138,8 +140,8 @@ pub(super) fn trim(state: &mut State<'_>, header: &mut StateHeader, room: RoomUi
             left.ok_or_else(|| damaged(StateHeader::NAME, "it counts fewer changes than are stored"))?;
         header.trimmed_to = revision;
         to_delete.push(state.keys.entry_change(room, revision));
-        if let StoredKind::WrittenSeparately { .. } = record.kind {
-            to_delete.push(state.keys.changed_entry(room, revision));
+        if let StoredChangeKind::WrittenSeparately { .. } = record.kind {
+            to_delete.push(state.keys.large_changed_entry_key(room, revision));
         }
         if header.changes <= max_changes && header.change_bytes <= max_bytes {
             break;
@@ -159,7 +161,7 @@ pub(crate) fn after<'a>(
     let range = keys.entry_changes_after(room, revision);
     reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
-        Ok((Keys::parse_revision(&key)?, ChangeRecord::decode(value)?))
+        Ok((Keys::parse_trailing_revision(&key)?, ChangeRecord::decode(value)?))
     })
 }
 
@@ -176,16 +178,16 @@ impl Record for ChangeRecord {
         writer.time(self.time);
         writer.optional_participant(self.participant.as_ref());
         match &self.kind {
-            StoredKind::WrittenInline(entry) => {
+            StoredChangeKind::WrittenInline(entry) => {
                 writer.u8(WRITTEN_INLINE);
                 writer.rest(entry);
             }
-            StoredKind::WrittenSeparately { bytes } => {
+            StoredChangeKind::WrittenSeparately { bytes } => {
                 writer.u8(WRITTEN_SEPARATELY);
                 writer.varint(*bytes);
             }
-            StoredKind::Deleted => writer.u8(DELETED),
-            StoredKind::Expired => writer.u8(EXPIRED),
+            StoredChangeKind::Deleted => writer.u8(DELETED),
+            StoredChangeKind::Expired => writer.u8(EXPIRED),
         }
     }
 
@@ -195,10 +197,10 @@ impl Record for ChangeRecord {
             time: reader.time()?,
             participant: reader.optional_participant()?,
             kind: match reader.u8()? {
-                WRITTEN_INLINE => StoredKind::WrittenInline(reader.rest()),
-                WRITTEN_SEPARATELY => StoredKind::WrittenSeparately { bytes: reader.varint()? },
-                DELETED => StoredKind::Deleted,
-                EXPIRED => StoredKind::Expired,
+                WRITTEN_INLINE => StoredChangeKind::WrittenInline(reader.rest()),
+                WRITTEN_SEPARATELY => StoredChangeKind::WrittenSeparately { bytes: reader.varint()? },
+                DELETED => StoredChangeKind::Deleted,
+                EXPIRED => StoredChangeKind::Expired,
                 _ => return Err(reader.damaged("unknown kind")),
             },
         })
@@ -206,7 +208,7 @@ impl Record for ChangeRecord {
 
     fn expected_bytes(&self) -> usize {
         const OTHER_FIELDS_BYTES: usize = 48;
-        let entry_bytes = if let StoredKind::WrittenInline(entry) = &self.kind { entry.len() } else { 0 };
+        let entry_bytes = if let StoredChangeKind::WrittenInline(entry) = &self.kind { entry.len() } else { 0 };
         OTHER_FIELDS_BYTES + self.key.as_bytes().len() + entry_bytes
     }
 }
@@ -218,10 +220,10 @@ mod tests {
     #[test]
     fn each_kind_of_change_has_stable_bytes() {
         let kinds: [(_, &[u8]); 4] = [
-            (StoredKind::WrittenInline(Bytes::from_static(b"xy")), b"\x01xy"),
-            (StoredKind::WrittenSeparately { bytes: 600 }, b"\x02\xd8\x04"),
-            (StoredKind::Deleted, b"\x03"),
-            (StoredKind::Expired, b"\x04"),
+            (StoredChangeKind::WrittenInline(Bytes::from_static(b"xy")), b"\x01xy"),
+            (StoredChangeKind::WrittenSeparately { bytes: 600 }, b"\x02\xd8\x04"),
+            (StoredChangeKind::Deleted, b"\x03"),
+            (StoredChangeKind::Expired, b"\x04"),
         ];
         for (kind, end) in kinds {
             let (key, participant) = ("k".parse().expect("a key"), "ada".parse().ok());

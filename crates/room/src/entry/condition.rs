@@ -36,13 +36,15 @@ impl EntryCondition {
             EntryCondition::Absent => revision.is_none(),
             EntryCondition::Present => revision.is_some(),
             EntryCondition::Revision(expected) => revision == Some(*expected),
-            EntryCondition::Unchanged { prefix, since } => return check_unchanged(state, room, prefix, *since),
+            EntryCondition::Unchanged { prefix, since } => {
+                return check_prefix_unchanged_since(state, room, prefix, *since);
+            }
         };
         if holds { Ok(()) } else { Err(Refusal::EntryDiffers { revision: revision.unwrap_or_default() }.into()) }
     }
 }
 
-fn check_unchanged(
+fn check_prefix_unchanged_since(
     state: &mut State<'_>,
     room: RoomUid,
     prefix: &KeyPrefix,

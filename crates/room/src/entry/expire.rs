@@ -25,7 +25,7 @@ const MAX_COMPARED_ENTRIES: usize = 1_024;
 
 /// Adds an entry to the expiry index. If the entry expires before all others, reschedules the room's expiry timer to
 /// the entry's expiry time.
-pub(super) fn add_to_index(
+pub(super) fn add_to_expiry_index(
     state: &mut State<'_>,
     header: &mut StateHeader,
     room: RoomUid,
@@ -40,7 +40,7 @@ pub(super) fn add_to_index(
 
 /// Deletes a limited number of a room's expired entries, earliest first. Reschedules the room's expiry timer for the
 /// remaining entries.
-pub(crate) fn remove_expired(
+pub(crate) fn remove_expired_entries(
     state: &mut State<'_>,
     deadline: Timestamp,
     room: RoomUid,
@@ -53,7 +53,7 @@ pub(crate) fn remove_expired(
     // Read one key beyond the step's limit, to learn when the timer must fire next. Stop early at the first key that
     // has not expired.
     let mut expiring = Vec::new();
-    for indexed in index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
+    for indexed in scan_expiry_index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
         let (expire_time, key) = indexed?;
         expiring.push((expire_time, key));
         if expire_time > clock {
@@ -68,7 +68,7 @@ pub(crate) fn remove_expired(
         }
         let entry: Entry = load(&state.overlay, &state.keys.entry(room, &key))?
             .ok_or_else(|| damaged(Entry::NAME, "missing for a key of the expiry index"))?;
-        budget.spend_item(entry.value.len());
+        budget.charge_one_item(entry.value.len());
         let changes_before = state.state_header(room)?.changes;
         remove(state, room, &key, &entry, EntryChange::Expired)?;
         // Recording the removal may have deleted many old change records, especially after their limit was lowered.
@@ -92,7 +92,7 @@ pub(crate) fn may_have_expired_under(
     clock: Timestamp,
 ) -> Result<bool, TableError> {
     let Some(timer) = header.timer.filter(|timer| timer.earliest <= clock) else { return Ok(false) };
-    for (compared, indexed) in index_from(reads, keys, room, timer.earliest).enumerate() {
+    for (compared, indexed) in scan_expiry_index_from(reads, keys, room, timer.earliest).enumerate() {
         let (expire_time, key) = indexed?;
         if expire_time > clock {
             break;
@@ -105,7 +105,7 @@ pub(crate) fn may_have_expired_under(
 }
 
 /// Iterates over the room's expiry index from the time `earliest` on.
-fn index_from<'a>(
+fn scan_expiry_index_from<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &'a Keys,
     room: RoomUid,

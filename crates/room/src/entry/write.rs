@@ -87,7 +87,7 @@ impl EntryWrite {
         header.bytes += entry.size_bytes(key);
         check_limits(&before, &header)?;
         if let Some(expire_time) = expire_time {
-            expire::add_to_index(state, &mut header, room, key, expire_time);
+            expire::add_to_expiry_index(state, &mut header, room, key, expire_time);
         }
         state.overlay.put(state.keys.entry(room, key), entry.encode());
         changes::record(state, &mut header, room, revision, key, EntryChange::Written(Box::new(entry)))?;

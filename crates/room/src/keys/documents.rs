@@ -20,7 +20,7 @@ impl Keys {
     }
 
     /// Returns the key that holds the Yjs client ids of a document formerly at `path`.
-    pub fn former_document(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
+    pub fn former_document_key(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
         let mut key = self.class(CLASS_FORMER, names.len() + path.as_bytes().len() + 10);
         key.extend_from_slice(names);
         escape(path.as_bytes(), &mut key);
@@ -29,8 +29,8 @@ impl Keys {
     }
 
     /// Returns the key range of the documents formerly at `path`, starting at number `from`.
-    pub fn former_documents(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
-        self.former_document(names, path, from)..key_after(self.former_document(names, path, u64::MAX))
+    pub fn former_documents_key_range(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
+        self.former_document_key(names, path, from)..key_after(self.former_document_key(names, path, u64::MAX))
     }
 
     /// Returns the key of the record that counts a room's deleted or renamed documents. `names` is the encoded project
@@ -48,7 +48,7 @@ impl Keys {
     }
 
     /// Returns the key range of a room's records of document deletions and renames, starting at record number `from`.
-    pub fn document_removals_range_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
+    pub fn document_removal_key_range_from(&self, names: &[u8], from: u64) -> Range<Vec<u8>> {
         self.departure(names, from)..key_after(self.departure(names, u64::MAX))
     }
 
@@ -58,11 +58,11 @@ impl Keys {
         key
     }
 
-    pub fn document_directory_all(&self, room: RoomUid) -> Range<Vec<u8>> {
-        self.all_of(room, Tag::DocumentDirectory)
+    pub fn document_directory_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
+        self.room_key_range_with_tag(room, Tag::DocumentDirectory)
     }
 
-    /// Parses the path from a key of [`Self::document_directory_all`].
+    /// Parses the path from a key of [`Self::document_directory_key_range`].
     pub fn parse_document_path(&self, key: &[u8]) -> Result<DocumentPath, TableError> {
         parse_trailing_name(self, key)?.ok_or_else(|| damaged("document directory", "key"))
     }
@@ -74,11 +74,11 @@ impl Keys {
     }
 
     pub fn document_header(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
-        self.document(room, Tag::DocumentHeader, document, 0)
+        self.document(room, Tag::DocumentMetadata, document, 0)
     }
 
     pub fn document_headers(&self, room: RoomUid) -> Range<Vec<u8>> {
-        self.all_of(room, Tag::DocumentHeader)
+        self.room_key_range_with_tag(room, Tag::DocumentMetadata)
     }
 
     /// Parses the document number from a key of [`Self::document_headers`].
@@ -89,20 +89,20 @@ impl Keys {
     }
 
     pub fn document_clock(&self, room: RoomUid, document: DocumentNumber, client: YjsClient) -> Vec<u8> {
-        let mut key = self.document(room, Tag::DocumentClock, document, 8);
+        let mut key = self.document(room, Tag::YjsClientClock, document, 8);
         key.extend_from_slice(&client.0.to_be_bytes());
         key
     }
 
     pub fn document_clocks(&self, room: RoomUid, document: DocumentNumber) -> Range<Vec<u8>> {
-        let from = self.document(room, Tag::DocumentClock, document, 0);
+        let from = self.document(room, Tag::YjsClientClock, document, 0);
         let mut to = from.clone();
         to.extend_from_slice(&[0xff; 9]);
         from..to
     }
 
     /// Parses the Yjs client id from a key of [`Self::document_clocks`].
-    pub fn parse_clock(key: &[u8]) -> Result<YjsClient, TableError> {
+    pub fn parse_yjs_client_id_from_clock_key(key: &[u8]) -> Result<YjsClient, TableError> {
         let client = key.last_chunk::<8>().ok_or_else(|| damaged("document clock", "key"))?;
         Ok(YjsClient(u64::from_be_bytes(*client)))
     }
@@ -118,12 +118,12 @@ impl Keys {
             ..key_after(self.document_version(room, document, Revision(u64::MAX)))
     }
 
-    pub fn dropped_document(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
-        self.document(room, Tag::DroppedDocument, document, 0)
+    pub fn deleted_document_marker_key(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
+        self.document(room, Tag::DeletedDocumentMarker, document, 0)
     }
 
     pub fn document_changes(&self, room: RoomUid) -> Vec<u8> {
-        self.room(room, Tag::DocumentChanges, 0)
+        self.room(room, Tag::PathChangeSummary, 0)
     }
 
     pub fn document_change(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
@@ -131,8 +131,8 @@ impl Keys {
     }
 
     /// Returns the key range of the document path changes with revisions above `after`.
-    pub fn document_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.document_change(room, after))..self.all_of(room, Tag::DocumentChange).end
+    pub fn path_change_key_range_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+        key_after(self.document_change(room, after))..self.room_key_range_with_tag(room, Tag::DocumentChange).end
     }
 
     pub(super) fn key_with_revision(&self, room: RoomUid, tag: Tag, revision: Revision) -> Vec<u8> {
@@ -142,7 +142,7 @@ impl Keys {
     }
 
     /// Parses the revision at the end of the key of a message, a document update or a path change.
-    pub fn parse_revision(key: &[u8]) -> Result<Revision, TableError> {
+    pub fn parse_trailing_revision(key: &[u8]) -> Result<Revision, TableError> {
         let revision = key.last_chunk::<8>().ok_or_else(|| damaged("record of a revision", "key"))?;
         Ok(Revision(u64::from_be_bytes(*revision)))
     }

@@ -17,10 +17,10 @@ impl Keys {
     }
 
     pub fn entry(&self, room: RoomUid, key: &EntryKey) -> Vec<u8> {
-        self.entry_with(room, key.as_bytes())
+        self.entry_key_with_raw_suffix(room, key.as_bytes())
     }
 
-    fn entry_with(&self, room: RoomUid, text: &[u8]) -> Vec<u8> {
+    fn entry_key_with_raw_suffix(&self, room: RoomUid, text: &[u8]) -> Vec<u8> {
         let mut key = self.room(room, Tag::Entry, text.len() + 1);
         key.extend_from_slice(text);
         key
@@ -32,7 +32,7 @@ impl Keys {
         let (first, end) = match selector {
             KeySelector::Key(key) => (self.entry(room, key), key_after(self.entry(room, key))),
             KeySelector::Prefix(prefix) => {
-                let first = self.entry_with(room, prefix.as_bytes());
+                let first = self.entry_key_with_raw_suffix(room, prefix.as_bytes());
                 // UTF-8 never contains the byte 0xff, so every key with the prefix sorts before the prefix followed by
                 // 0xff.
                 let end = [&first[..], &[0xff]].concat();
@@ -43,8 +43,8 @@ impl Keys {
         first.max(resumed).min(end.clone())..end
     }
 
-    pub fn parse_entry(&self, key: &[u8]) -> Result<EntryKey, TableError> {
-        parse_entry_key(self.parse_room_data(key)?.1)
+    pub fn parse_entry_key_from_storage_key(&self, key: &[u8]) -> Result<EntryKey, TableError> {
+        entry_key_from_utf8(self.parse_room_data(key)?.1)
     }
 
     pub fn entry_expiry(&self, room: RoomUid, time: Timestamp, key: &EntryKey) -> Vec<u8> {
@@ -56,7 +56,7 @@ impl Keys {
 
     /// Returns the range of the expiry index for the entries that expire at `time` or later.
     pub fn entry_expiries_from(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
-        let mut range = self.all_of(room, Tag::EntryExpiry);
+        let mut range = self.room_key_range_with_tag(room, Tag::EntryExpiry);
         range.start.extend_from_slice(&time.0.to_be_bytes());
         range
     }
@@ -64,7 +64,7 @@ impl Keys {
     pub fn parse_entry_expiry(&self, key: &[u8]) -> Result<(Timestamp, EntryKey), TableError> {
         let (_, mut rest) = self.parse_room_data(key)?;
         let time = take(&mut rest).ok_or_else(|| damaged("expiry index of entries", "key"))?;
-        Ok((Timestamp(u64::from_be_bytes(time)), parse_entry_key(rest)?))
+        Ok((Timestamp(u64::from_be_bytes(time)), entry_key_from_utf8(rest)?))
     }
 
     pub fn entry_change(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
@@ -73,17 +73,17 @@ impl Keys {
 
     /// Returns the range of the changes with revisions above `after`.
     pub fn entry_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.entry_change(room, after))..self.all_of(room, Tag::EntryChange).end
+        key_after(self.entry_change(room, after))..self.room_key_range_with_tag(room, Tag::EntryChange).end
     }
 
     /// Returns the key under which a change stores the written entry, if the entry is too large to store inside the
     /// change record.
-    pub fn changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
+    pub fn large_changed_entry_key(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
         self.key_with_revision(room, Tag::ChangedEntry, revision)
     }
 }
 
-fn parse_entry_key(bytes: &[u8]) -> Result<EntryKey, TableError> {
+fn entry_key_from_utf8(bytes: &[u8]) -> Result<EntryKey, TableError> {
     let key = std::str::from_utf8(bytes).ok().and_then(|text| text.parse().ok());
     key.ok_or_else(|| damaged("state entry", "key"))
 }

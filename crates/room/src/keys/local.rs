@@ -11,7 +11,7 @@ use crate::codec::damaged;
 /// Record type of a replica-local document key. The numeric values are stored on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-enum LocalKind {
+enum LocalKeyKind {
     Header = 0,
     BaseChunk = 1,
     Update = 2,
@@ -20,7 +20,7 @@ enum LocalKind {
 
 impl Keys {
     /// Returns the key prefix of a document's replica-local data.
-    pub fn local_document(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
+    pub fn local_document_key_prefix(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         let mut key = self.class(CLASS_LOCAL, 23);
         key.extend_from_slice(&room.slot.0.to_be_bytes());
         key.extend_from_slice(&room.number.0.to_be_bytes());
@@ -29,46 +29,51 @@ impl Keys {
     }
 
     /// Returns the exclusive upper bound of a document's replica-local keys.
-    pub fn local_document_end(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
+    pub fn local_document_end_key(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
         self.local(room, document, 0xff)
     }
 
     fn local(&self, room: RoomUid, document: DocumentNumber, kind: u8) -> Vec<u8> {
-        let mut key = self.local_document(room, document);
+        let mut key = self.local_document_key_prefix(room, document);
         key.push(kind);
         key
     }
 
     pub fn local_header(&self, room: RoomUid, document: DocumentNumber) -> Vec<u8> {
-        self.local(room, document, LocalKind::Header as u8)
+        self.local(room, document, LocalKeyKind::Header as u8)
     }
 
-    pub fn base_chunk(&self, room: RoomUid, document: DocumentNumber, index: u32) -> Vec<u8> {
-        let mut key = self.local(room, document, LocalKind::BaseChunk as u8);
+    pub fn compacted_document_chunk_key(&self, room: RoomUid, document: DocumentNumber, index: u32) -> Vec<u8> {
+        let mut key = self.local(room, document, LocalKeyKind::BaseChunk as u8);
         key.extend_from_slice(&index.to_be_bytes());
         key
     }
 
     /// Returns the key range of the chunks that store the compacted document, starting at chunk `index`.
-    pub fn base_chunks_from(&self, room: RoomUid, document: DocumentNumber, index: u32) -> Range<Vec<u8>> {
-        self.base_chunk(room, document, index)..self.local(room, document, LocalKind::Update as u8)
+    pub fn compacted_document_key_range_from(
+        &self,
+        room: RoomUid,
+        document: DocumentNumber,
+        index: u32,
+    ) -> Range<Vec<u8>> {
+        self.compacted_document_chunk_key(room, document, index)..self.local(room, document, LocalKeyKind::Update as u8)
     }
 
     pub fn update(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Vec<u8> {
-        let mut key = self.local(room, document, LocalKind::Update as u8);
+        let mut key = self.local(room, document, LocalKeyKind::Update as u8);
         key.extend_from_slice(&revision.0.to_be_bytes());
         key
     }
 
     /// Returns the key range of a document's updates with revisions above `after`.
     pub fn updates_after(&self, room: RoomUid, document: DocumentNumber, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.update(room, document, after))..self.local(room, document, LocalKind::ArchiveChunk as u8)
+        key_after(self.update(room, document, after))..self.local(room, document, LocalKeyKind::ArchiveChunk as u8)
     }
 
     /// Returns the key of one chunk of a version archive, which holds the data of old document versions. `upto` is the
     /// revision of the document compaction that wrote the archive.
     pub fn archive_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
-        let mut key = self.local(room, document, LocalKind::ArchiveChunk as u8);
+        let mut key = self.local(room, document, LocalKeyKind::ArchiveChunk as u8);
         key.extend_from_slice(&upto.0.to_be_bytes());
         key.extend_from_slice(&index.to_be_bytes());
         key
@@ -81,11 +86,16 @@ impl Keys {
 
     /// Returns the key range of the archives that hold the data of old document versions, oldest first. Includes only
     /// archives from document compactions up to a revision above `revision`.
-    pub fn archives_after(&self, room: RoomUid, document: DocumentNumber, revision: Revision) -> Range<Vec<u8>> {
-        key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end(room, document)
+    pub fn archive_key_range_after(
+        &self,
+        room: RoomUid,
+        document: DocumentNumber,
+        revision: Revision,
+    ) -> Range<Vec<u8>> {
+        key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end_key(room, document)
     }
 
-    /// Parses the revision from a key of [`Self::archives_after`].
+    /// Parses the revision from a key of [`Self::archive_key_range_after`].
     pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;

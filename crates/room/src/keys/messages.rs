@@ -8,7 +8,7 @@ use super::{Keys, Tag, key_after};
 
 impl Keys {
     pub fn message_log(&self, room: RoomUid) -> Vec<u8> {
-        self.room(room, Tag::MessageLog, 0)
+        self.room(room, Tag::MessageLogSummary, 0)
     }
 
     pub fn message(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
@@ -17,6 +17,6 @@ impl Keys {
 
     /// Returns the key range of the messages with revisions above `after`.
     pub fn messages_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
-        key_after(self.message(room, after))..self.all_of(room, Tag::Message).end
+        key_after(self.message(room, after))..self.room_key_range_with_tag(room, Tag::Message).end
     }
 }

@@ -22,15 +22,15 @@ impl Keys {
         key
     }
 
-    pub fn queue_directory_all(&self, room: RoomUid) -> Range<Vec<u8>> {
-        self.all_of(room, Tag::QueueDirectory)
+    pub fn queue_directory_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
+        self.room_key_range_with_tag(room, Tag::QueueDirectory)
     }
 
     pub fn queue_headers(&self, room: RoomUid) -> Range<Vec<u8>> {
-        self.all_of(room, Tag::QueueHeader)
+        self.room_key_range_with_tag(room, Tag::QueueHeader)
     }
 
-    /// Parses the queue name from a key of [`Self::queue_directory_all`].
+    /// Parses the queue name from a key of [`Self::queue_directory_key_range`].
     pub fn parse_queue_name(&self, key: &[u8]) -> Result<QueueName, TableError> {
         parse_trailing_name(self, key)?.ok_or_else(|| damaged("queue directory", "key"))
     }
@@ -56,7 +56,7 @@ impl Keys {
     }
 
     pub fn in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
-        self.item_key_with_tag(room, Tag::InFlight, queue, item)
+        self.item_key_with_tag(room, Tag::InFlightRecord, queue, item)
     }
 
     /// Returns the key that records the acknowledgements for one block of item numbers.
@@ -85,15 +85,15 @@ impl Keys {
     }
 
     /// Returns the key range of all ready items of a queue, in delivery order.
-    pub fn all_ready(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
+    pub fn ready_items_key_range(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
         self.queue_key_range_with_tag(room, Tag::Ready, queue)
     }
 
-    pub fn all_in_flight(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
-        self.queue_key_range_with_tag(room, Tag::InFlight, queue)
+    pub fn in_flight_items_key_range(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
+        self.queue_key_range_with_tag(room, Tag::InFlightRecord, queue)
     }
 
-    pub fn delayed_until(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
+    pub fn item_delay_end_key(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Vec<u8> {
         self.item_key_with_tag(room, Tag::DelayedUntil, queue, item)
     }
 
@@ -102,11 +102,11 @@ impl Keys {
     }
 
     /// Returns the key range of the delayed items that become ready at `due` or later.
-    pub fn delayed_from(&self, room: RoomUid, queue: QueueNumber, due: Timestamp) -> Range<Vec<u8>> {
-        self.delayed(room, queue, due, 0)..self.all_delayed(room, queue).end
+    pub fn delayed_key_range_from(&self, room: RoomUid, queue: QueueNumber, due: Timestamp) -> Range<Vec<u8>> {
+        self.delayed(room, queue, due, 0)..self.delayed_items_key_range(room, queue).end
     }
 
-    pub fn all_delayed(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
+    pub fn delayed_items_key_range(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
         self.queue_key_range_with_tag(room, Tag::Delayed, queue)
     }
 
@@ -115,7 +115,7 @@ impl Keys {
     }
 
     /// Returns the key range of the items that expire at `expires` or later.
-    pub fn expiries_from(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
+    pub fn item_expiry_key_range_from(&self, room: RoomUid, queue: QueueNumber, expires: Timestamp) -> Range<Vec<u8>> {
         self.expiry(room, queue, expires, 0)..self.queue_key_range_with_tag(room, Tag::Expiry, queue).end
     }
 
@@ -134,7 +134,7 @@ impl Keys {
     }
 
     pub fn message_id_key(&self, room: RoomUid, queue: QueueNumber, message: &[u8]) -> Vec<u8> {
-        let mut key = self.queue(room, Tag::SentMessage, queue, message.len() + 2);
+        let mut key = self.queue(room, Tag::MessageIdRecord, queue, message.len() + 2);
         escape(message, &mut key);
         key
     }
@@ -177,7 +177,7 @@ impl Keys {
         key
     }
 
-    pub fn all_grouped(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
+    pub fn grouped_items_key_range(&self, room: RoomUid, queue: QueueNumber) -> Range<Vec<u8>> {
         self.queue_key_range_with_tag(room, Tag::Grouped, queue)
     }
 
@@ -204,21 +204,21 @@ impl Keys {
         let from = self.queue(room, tag, queue, 0);
         let to = match queue.0.checked_add(1) {
             Some(next) => self.queue(room, tag, QueueNumber(next), 0),
-            None => self.all_of(room, tag).end,
+            None => self.room_key_range_with_tag(room, tag).end,
         };
         from..to
     }
 
     /// Returns the range of all keys from `first` on that differ from `first` only in the trailing item number. Works
     /// for the keys of [`Self::ready`], [`Self::in_flight`], [`Self::acked`], [`Self::grouped`] and [`Self::pack`].
-    pub fn range_to_end_of_index(first: Vec<u8>) -> Range<Vec<u8>> {
+    pub fn key_range_from_item_onwards(first: Vec<u8>) -> Range<Vec<u8>> {
         let mut end = first[..first.len() - 8].to_vec();
         end.extend_from_slice(&[0xff; 9]);
         first..end
     }
 
     /// Parses the item number at the end of a key.
-    pub fn parse_item(key: &[u8]) -> Result<u64, TableError> {
+    pub fn parse_trailing_number(key: &[u8]) -> Result<u64, TableError> {
         let item = key.last_chunk::<8>().ok_or_else(|| damaged("queue", "item key"))?;
         Ok(u64::from_be_bytes(*item))
     }

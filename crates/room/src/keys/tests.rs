@@ -51,7 +51,7 @@ proptest! {
         if a.0 != b.0 {
             prop_assert_eq!(key(&a).cmp(&key(&b)), a.0.cmp(&b.0));
         }
-        prop_assert!(KEYS.due_from(Timestamp(0)) <= key(&a) && key(&a) < KEYS.timer_index_end_key());
+        prop_assert!(KEYS.first_timer_key_at(Timestamp(0)) <= key(&a) && key(&a) < KEYS.timer_index_end_key());
     }
 
     #[test]
@@ -63,14 +63,14 @@ proptest! {
             |room, queue, item| KEYS.ready(room, queue, 4, item),
             |room, queue, item| KEYS.in_flight(room, queue, item),
             |room, queue, item| KEYS.acked(room, queue, item),
-            |room, queue, item| KEYS.delayed_until(room, queue, item),
+            |room, queue, item| KEYS.item_delay_end_key(room, queue, item),
             |room, queue, item| KEYS.grouped(room, queue, b"g", item),
         ];
         for make in kinds {
             let (left, right) = (make(room, queue, a), make(room, queue, b));
             prop_assert_eq!(left.cmp(&right), a.cmp(&b));
-            prop_assert_eq!(Keys::parse_item(&left).unwrap(), a);
-            let range = Keys::range_to_end_of_index(make(room, queue, 0));
+            prop_assert_eq!(Keys::parse_trailing_number(&left).unwrap(), a);
+            let range = Keys::key_range_from_item_onwards(make(room, queue, 0));
             prop_assert!(range.contains(&left));
             prop_assert!(!range.contains(&make(room, QueueNumber(queue.0.wrapping_add(1)), a)));
         }
@@ -81,9 +81,9 @@ proptest! {
         let queue = QueueNumber(queue);
         let (left, right) = (KEYS.ready(room, queue, a.0, a.1), KEYS.ready(room, queue, b.0, b.1));
         prop_assert_eq!(left.cmp(&right), b.0.cmp(&a.0).then(a.1.cmp(&b.1)));
-        let of_priority = Keys::range_to_end_of_index(KEYS.ready(room, queue, a.0, 0));
+        let of_priority = Keys::key_range_from_item_onwards(KEYS.ready(room, queue, a.0, 0));
         prop_assert_eq!(of_priority.contains(&right), a.0 == b.0);
-        prop_assert!(KEYS.all_ready(room, queue).contains(&left));
+        prop_assert!(KEYS.ready_items_key_range(room, queue).contains(&left));
     }
 
     #[test]
@@ -91,8 +91,8 @@ proptest! {
         let queue = QueueNumber(queue);
         type Make = fn(RoomUid, QueueNumber, Timestamp, u64) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 2] = [
-            |room, queue, at, item| (KEYS.delayed(room, queue, at, item), KEYS.delayed_from(room, queue, at)),
-            |room, queue, at, item| (KEYS.expiry(room, queue, at, item), KEYS.expiries_from(room, queue, at)),
+            |room, queue, at, item| (KEYS.delayed(room, queue, at, item), KEYS.delayed_key_range_from(room, queue, at)),
+            |room, queue, at, item| (KEYS.expiry(room, queue, at, item), KEYS.item_expiry_key_range_from(room, queue, at)),
         ];
         for make in kinds {
             let ((left, from), (right, _)) =
@@ -117,13 +117,13 @@ proptest! {
         prop_assert_eq!(KEYS.consumers(room, queue).contains(&consumer), queue == other);
         prop_assert_eq!(KEYS.parse_consumer(&consumer).unwrap(), name);
         let grouped = KEYS.grouped(room, other, &text, item);
-        prop_assert_eq!(KEYS.all_grouped(room, queue).contains(&grouped), queue == other);
+        prop_assert_eq!(KEYS.grouped_items_key_range(room, queue).contains(&grouped), queue == other);
     }
 
     #[test]
     fn group_key_range_contains_only_items_of_that_group(room in uid(), queue: u32, a: Vec<u8>, b: Vec<u8>, item: u64) {
         let queue = QueueNumber(queue);
-        let range = Keys::range_to_end_of_index(KEYS.grouped(room, queue, &a, 0));
+        let range = Keys::key_range_from_item_onwards(KEYS.grouped(room, queue, &a, 0));
         prop_assert_eq!(range.contains(&KEYS.grouped(room, queue, &b, item)), a == b);
         prop_assert_eq!(KEYS.item_group(room, queue, &a) == KEYS.item_group(room, queue, &b), a == b);
     }
@@ -138,16 +138,16 @@ proptest! {
         let entry: EntryKey = "a/b".parse().unwrap();
         let keys = |room| [
             KEYS.state_header(room), KEYS.entry(room, &entry), KEYS.entry_expiry(room, Timestamp(item), &entry),
-            KEYS.entry_change(room, revision), KEYS.changed_entry(room, revision),
+            KEYS.entry_change(room, revision), KEYS.large_changed_entry_key(room, revision),
             KEYS.document_directory(room, &path), KEYS.document_header(room, document),
             KEYS.document_clock(room, document, client), KEYS.document_change(room, revision),
-            KEYS.document_changes(room), KEYS.dropped_document(room, document), KEYS.message_log(room),
+            KEYS.document_changes(room), KEYS.deleted_document_marker_key(room, document), KEYS.message_log(room),
             KEYS.document_version(room, document, revision),
             KEYS.message(room, revision),
-            KEYS.room_labels(room), KEYS.session(room, session), KEYS.stored_outcomes(room, session, item),
+            KEYS.room_labels(room), KEYS.session(room, session), KEYS.stored_outcomes_key(room, session, item),
             KEYS.queue_directory(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
             KEYS.ready(room, queue, 9, item), KEYS.in_flight(room, queue, item), KEYS.acked(room, queue, item),
-            KEYS.delayed(room, queue, Timestamp(item), item), KEYS.delayed_until(room, queue, item),
+            KEYS.delayed(room, queue, Timestamp(item), item), KEYS.item_delay_end_key(room, queue, item),
             KEYS.expiry(room, queue, Timestamp(item), item), KEYS.message_id_key(room, queue, &id),
             KEYS.message_id_expiry_key(room, queue, Timestamp(item), &id), KEYS.item_group(room, queue, &id),
             KEYS.grouped(room, queue, &id, item), KEYS.consumer(room, queue, "worker"),
@@ -173,21 +173,21 @@ proptest! {
         let kinds: [Make; 4] = [
             |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_after(room, at)),
             |room, _, at| (KEYS.message(room, at), KEYS.messages_after(room, at)),
-            |room, _, at| (KEYS.document_change(room, at), KEYS.document_changes_after(room, at)),
+            |room, _, at| (KEYS.document_change(room, at), KEYS.path_change_key_range_after(room, at)),
             |room, document, at| (KEYS.update(room, document, at), KEYS.updates_after(room, document, at)),
         ];
         for make in kinds {
             let ((left, after), (right, _)) = (make(room, document, Revision(a)), make(room, document, Revision(b)));
             prop_assert_eq!(left.cmp(&right), a.cmp(&b));
             prop_assert_eq!(after.contains(&right), b > a);
-            prop_assert_eq!(Keys::parse_revision(&left).unwrap(), Revision(a));
+            prop_assert_eq!(Keys::parse_trailing_revision(&left).unwrap(), Revision(a));
         }
     }
 
     #[test]
     fn entries_round_trip_and_sort_by_key(room in uid(), a in entry_key(), b in entry_key()) {
         prop_assert_eq!(KEYS.entry(room, &a).cmp(&KEYS.entry(room, &b)), a.cmp(&b));
-        prop_assert_eq!(KEYS.parse_entry(&KEYS.entry(room, &a)), Ok(a));
+        prop_assert_eq!(KEYS.parse_entry_key_from_storage_key(&KEYS.entry(room, &a)), Ok(a));
     }
 
     #[test]
@@ -221,9 +221,9 @@ proptest! {
     #[test]
     fn local_key_range_contains_only_keys_of_that_document(room in uid(), number: u32, other: u32, index: u32, at: u64) {
         let (document, other) = (DocumentNumber(number), DocumentNumber(other));
-        let range = KEYS.local_document(room, document)..KEYS.local_document_end(room, document);
+        let range = KEYS.local_document_key_prefix(room, document)..KEYS.local_document_end_key(room, document);
         let keys = |document| [
-            KEYS.local_header(room, document), KEYS.base_chunk(room, document, index),
+            KEYS.local_header(room, document), KEYS.compacted_document_chunk_key(room, document, index),
             KEYS.update(room, document, Revision(at)), KEYS.archive_chunk(room, document, Revision(at), index),
         ];
         for key in keys(other) {
@@ -233,30 +233,30 @@ proptest! {
             prop_assert_eq!(KEYS.parse_replica_local_key(&key).unwrap(), (room, other));
         }
         let [header, chunk, update, past] = keys(document);
-        let chunks = KEYS.base_chunks_from(room, document, 0);
+        let chunks = KEYS.compacted_document_key_range_from(room, document, 0);
         prop_assert!(chunks.contains(&chunk) && !chunks.contains(&header) && !chunks.contains(&update));
         prop_assert!(!KEYS.updates_after(room, document, Revision(0)).contains(&past));
         let versions = KEYS.document_versions(room, document);
         prop_assert_eq!(versions.contains(&KEYS.document_version(room, other, Revision(at))), document == other);
-        prop_assert_eq!(KEYS.base_chunks_from(room, document, 1).contains(&chunk), index > 0);
+        prop_assert_eq!(KEYS.compacted_document_key_range_from(room, document, 1).contains(&chunk), index > 0);
         let clocks = KEYS.document_clocks(room, document);
         let clock = KEYS.document_clock(room, other, YjsClient(at));
         prop_assert_eq!(clocks.contains(&clock), document == other);
-        prop_assert_eq!(Keys::parse_clock(&clock).unwrap(), YjsClient(at));
+        prop_assert_eq!(Keys::parse_yjs_client_id_from_clock_key(&clock).unwrap(), YjsClient(at));
     }
 
     #[test]
     fn former_document_key_ranges_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
         let name = |is_longer: bool| if is_longer { "aa" } else { "a" };
         let names = |is_longer| Keys::room_name_key_prefix(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
-        let range = KEYS.former_documents(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
-        let former = KEYS.former_document(&names(rooms[1]), &name(paths[1]).parse().unwrap(), b);
+        let range = KEYS.former_documents_key_range(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
+        let former = KEYS.former_document_key(&names(rooms[1]), &name(paths[1]).parse().unwrap(), b);
         prop_assert_eq!(range.contains(&former), rooms[0] == rooms[1] && paths[0] == paths[1] && b >= a);
-        let range = KEYS.document_removals_range_from(&names(rooms[0]), a);
+        let range = KEYS.document_removal_key_range_from(&names(rooms[0]), a);
         let departure = KEYS.departure(&names(rooms[1]), b);
         prop_assert_eq!(range.contains(&departure), rooms[0] == rooms[1] && b >= a);
         prop_assert!(!range.contains(&KEYS.departures(&names(rooms[1]))));
-        prop_assert_eq!((Keys::parse_item(&former), Keys::parse_item(&departure)), (Ok(b), Ok(b)));
+        prop_assert_eq!((Keys::parse_trailing_number(&former), Keys::parse_trailing_number(&departure)), (Ok(b), Ok(b)));
     }
 
     #[test]
@@ -265,7 +265,7 @@ proptest! {
         let chunk = KEYS.archive_chunk(room, document, a, index);
         prop_assert_eq!(Keys::parse_archive_revision(&chunk).unwrap(), a);
         prop_assert_eq!(KEYS.past(room, document, b).contains(&chunk), a == b);
-        prop_assert_eq!(KEYS.archives_after(room, document, b).contains(&chunk), a > b);
+        prop_assert_eq!(KEYS.archive_key_range_after(room, document, b).contains(&chunk), a > b);
         prop_assert_eq!(chunk.cmp(&KEYS.archive_chunk(room, document, b, index)), a.cmp(&b));
     }
 
@@ -273,12 +273,12 @@ proptest! {
     fn parsing_arbitrary_keys_never_panics(key: Vec<u8>) {
         for class in 1..7 {
             let key = [&[0, 3, class][..], &key].concat();
-            let _ = (KEYS.parse_timer_key(&key), KEYS.parse_directory(&key), KEYS.parse_room_data(&key));
+            let _ = (KEYS.parse_timer_key(&key), KEYS.parse_room_directory_key(&key), KEYS.parse_room_data(&key));
             let _ = (KEYS.parse_replica_local_key(&key), KEYS.parse_document_path(&key), KEYS.parse_document_number(&key));
             let _ = (KEYS.parse_message_id_expiry_key(&key), KEYS.parse_consumer(&key), Keys::parse_time_and_item(&key));
-            let _ = (KEYS.parse_entry(&key), KEYS.parse_entry_expiry(&key));
+            let _ = (KEYS.parse_entry_key_from_storage_key(&key), KEYS.parse_entry_expiry(&key));
         }
-        let _ = (KEYS.parse_timer_key(&key), KEYS.parse_replica_local_key(&key), Keys::parse_clock(&key), Keys::parse_revision(&key));
+        let _ = (KEYS.parse_timer_key(&key), KEYS.parse_replica_local_key(&key), Keys::parse_yjs_client_id_from_clock_key(&key), Keys::parse_trailing_revision(&key));
     }
 }
 
@@ -288,7 +288,10 @@ fn key_encoding_is_stable() {
     let (project, name) = ("p".parse().unwrap(), "r".parse().unwrap());
     assert_eq!(KEYS.shard(), [0, 3, 4]);
     assert_eq!(KEYS.directory(room.slot, &project, &name), [0, 3, 1, 1, 2, b'p', 0, 0, b'r', 0, 0]);
-    assert_eq!(KEYS.parse_directory(&KEYS.directory(room.slot, &project, &name)), Ok((room.slot, project, name)));
+    assert_eq!(
+        KEYS.parse_room_directory_key(&KEYS.directory(room.slot, &project, &name)),
+        Ok((room.slot, project, name))
+    );
     assert_eq!(KEYS.room_header(room), [0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0]);
     assert_eq!(
         KEYS.ready(room, QueueNumber(5), 2, 6),
@@ -300,7 +303,7 @@ fn key_encoding_is_stable() {
     );
     assert_eq!(KEYS.request(b"x"), [0, 3, 5, b'x']);
     let names = Keys::room_name_key_prefix(room.slot, &"p".parse().unwrap(), &"r".parse().unwrap());
-    let former = KEYS.former_document(&names, &"d".parse().unwrap(), 6);
+    let former = KEYS.former_document_key(&names, &"d".parse().unwrap(), 6);
     assert_eq!(former, b"\x00\x03\x07\x01\x02p\x00\x00r\x00\x00d\x00\x00\x00\x00\x00\x00\x00\x00\x00\x06");
     assert_eq!(KEYS.departures(&names), b"\x00\x03\x08\x01\x02p\x00\x00r\x00\x00");
     assert_eq!(KEYS.departure(&names, 6), [&KEYS.departures(&names)[..], &[0, 0, 0, 0, 0, 0, 0, 6]].concat());
@@ -310,7 +313,7 @@ fn key_encoding_is_stable() {
     let (of_item, of_time) = ([0, 0, 0, 0, 0, 0, 0, 6], [0, 0, 0, 0, 0, 0, 0, 8]);
     assert_eq!(KEYS.queue_header(room, queue), of_queue(0x30, &[]));
     assert_eq!(KEYS.item(room, queue, 6), of_queue(0x31, &of_item));
-    assert_eq!(KEYS.delayed_until(room, queue, 6), of_queue(0x33, &of_item));
+    assert_eq!(KEYS.item_delay_end_key(room, queue, 6), of_queue(0x33, &of_item));
     assert_eq!(KEYS.in_flight(room, queue, 6), of_queue(0x34, &of_item));
     assert_eq!(KEYS.delayed(room, queue, time, 6), of_queue(0x35, &[of_time, of_item].concat()));
     assert_eq!(KEYS.message_id_key(room, queue, b"m"), of_queue(0x36, b"m\x00\x00"));
@@ -335,12 +338,12 @@ fn key_encoding_is_stable() {
     assert_eq!(KEYS.document_directory(room, &path), of_room(b"\x25a/b\x00\x00"));
     assert_eq!(KEYS.document_change(room, Revision(6)), of_room(&[0x26, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(KEYS.document_changes(room), of_room(&[0x27]));
-    assert_eq!(KEYS.dropped_document(room, document), of_room(&[0x28, 0, 0, 0, 5]));
+    assert_eq!(KEYS.deleted_document_marker_key(room, document), of_room(&[0x28, 0, 0, 0, 5]));
     assert_eq!(KEYS.message_log(room), of_room(&[0x40]));
     assert_eq!(KEYS.message(room, Revision(6)), of_room(&[0x41, 0, 0, 0, 0, 0, 0, 0, 6]));
     let local = |rest: &[u8]| [&[0, 3, 6, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 5][..], rest].concat();
     assert_eq!(KEYS.local_header(room, document), local(&[0]));
-    assert_eq!(KEYS.base_chunk(room, document, 6), local(&[1, 0, 0, 0, 6]));
+    assert_eq!(KEYS.compacted_document_chunk_key(room, document, 6), local(&[1, 0, 0, 0, 6]));
     assert_eq!(KEYS.update(room, document, Revision(6)), local(&[2, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(KEYS.archive_chunk(room, document, Revision(6), 7), local(&[3, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 7]));
     let at =
@@ -361,7 +364,7 @@ fn encoding_of_state_keys_is_stable() {
     assert_eq!(KEYS.entry(room, &key), of_room(b"\x51a/b"));
     assert_eq!(KEYS.entry_expiry(room, Timestamp(8), &key), of_room(b"\x52\x00\x00\x00\x00\x00\x00\x00\x08a/b"));
     assert_eq!(KEYS.entry_change(room, Revision(6)), of_room(&[0x53, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.changed_entry(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
+    assert_eq!(KEYS.large_changed_entry_key(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(
         KEYS.due(Timestamp(8), &Due::Entries(room)),
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 12]

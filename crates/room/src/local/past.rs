@@ -19,11 +19,11 @@
 use bytes::{Bytes, BytesMut};
 use conclave_types::{DocumentNumber, Revision, RoomUid};
 
-use super::{CHUNK_BYTES, LocalHeader, UpdateRecord};
+use super::{CHUNK_BYTES, DocumentCompactionState, UpdateRecord};
 use crate::codec::{Reader, Record, Writer, damaged};
 use crate::document::version::versions;
 use crate::keys::Keys;
-use crate::read::document_base;
+use crate::read::compacted_document;
 use crate::{TableError, TableReads, Writes};
 
 /// Data from which older document versions are read: an earlier compacted state of the document (`base`), and the
@@ -69,7 +69,7 @@ pub(super) fn keep(
     keys: &Keys,
     room: RoomUid,
     number: DocumentNumber,
-    present: Option<&LocalHeader>,
+    present: Option<&DocumentCompactionState>,
     upto: Revision,
 ) -> Result<Writes, TableError> {
     let from = present.map_or(Revision(0), |header| header.base_revision);
@@ -77,11 +77,11 @@ pub(super) fn keep(
     let Some((last, _)) = known.iter().rev().find(|(version, _)| (from..upto).contains(version)) else {
         return Ok(Writes::new());
     };
-    let mut past = VersionArchive { base: document_base(reads, keys.group(), room, number)?, updates: Vec::new() };
+    let mut past = VersionArchive { base: compacted_document(reads, keys.group(), room, number)?, updates: Vec::new() };
     let range = keys.updates_after(room, number, from);
     for pair in reads.scan(&range.start, &range.end) {
         let (key, value) = pair?;
-        let revision = Keys::parse_revision(&key)?;
+        let revision = Keys::parse_trailing_revision(&key)?;
         if revision > *last {
             break;
         }
@@ -102,7 +102,7 @@ pub(crate) fn past(
     number: DocumentNumber,
     version: Revision,
 ) -> Result<VersionArchive, TableError> {
-    let beyond = keys.archives_after(room, number, version);
+    let beyond = keys.archive_key_range_after(room, number, version);
     let first = reads.scan(&beyond.start, &beyond.end).next().transpose()?;
     let (first, _) = first.ok_or_else(|| damaged(VersionArchive::NAME, "missing for a version"))?;
     let range = keys.past(room, number, Keys::parse_archive_revision(&first)?);
@@ -125,7 +125,7 @@ pub(super) fn sweep(
 ) -> Result<bool, TableError> {
     let mut before = Revision(0);
     loop {
-        let beyond = keys.archives_after(room, number, before);
+        let beyond = keys.archive_key_range_after(room, number, before);
         let Some((first, _)) = reads.scan(&beyond.start, &beyond.end).next().transpose()? else { return Ok(true) };
         let upto = Keys::parse_archive_revision(&first)?;
         let (from, to) = (keys.document_version(room, number, before), keys.document_version(room, number, upto));

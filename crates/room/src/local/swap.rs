@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, GroupId, Revision, RoomUid};
 
-use super::{CHUNK_BYTES, LocalHeader, UpdateRecord, past};
+use super::{CHUNK_BYTES, DocumentCompactionState, UpdateRecord, past};
 use crate::codec::{Record, damaged};
-use crate::document::DocumentHeader;
+use crate::document::DocumentMetadata;
 use crate::keys::Keys;
 use crate::state::load;
 use crate::{TableError, TableReads, Writes};
@@ -17,7 +17,7 @@ use crate::{TableError, TableReads, Writes};
 /// merged stay stored until the next compaction. Data that a document version needs stays stored as long as the version
 /// exists.
 ///
-/// `expected` is the document's [`LocalHeader`] from the time when the caller computed `base`. Returns `None` in these
+/// `expected` is the document's [`DocumentCompactionState`] from the time when the caller computed `base`. Returns `None` in these
 /// cases:
 ///
 /// - The document was deleted.
@@ -28,13 +28,13 @@ pub fn store_compacted_document(
     group: GroupId,
     room: RoomUid,
     number: DocumentNumber,
-    expected: Option<&LocalHeader>,
+    expected: Option<&DocumentCompactionState>,
     base: &[u8],
     upto: Revision,
 ) -> Result<Option<Writes>, TableError> {
     let keys = Keys::new(group);
-    let Some(document) = load::<DocumentHeader>(reads, &keys.document_header(room, number))? else { return Ok(None) };
-    let present: Option<LocalHeader> = load(reads, &keys.local_header(room, number))?;
+    let Some(document) = load::<DocumentMetadata>(reads, &keys.document_header(room, number))? else { return Ok(None) };
+    let present: Option<DocumentCompactionState> = load(reads, &keys.local_header(room, number))?;
     let replaced = present.map_or(Revision(0), |header| header.base_revision);
     if present.as_ref() != expected || upto > document.revision || upto < replaced {
         return Ok(None);
@@ -42,11 +42,13 @@ pub fn store_compacted_document(
 
     let mut writes = BTreeMap::new();
     let old_chunks = present.map_or(0, |header| header.base_bytes.div_ceil(CHUNK_BYTES as u64));
-    for index in 0..u32::try_from(old_chunks).map_err(|_| damaged(LocalHeader::NAME, "base is too large"))? {
-        writes.insert(keys.base_chunk(room, number, index), None);
+    for index in
+        0..u32::try_from(old_chunks).map_err(|_| damaged(DocumentCompactionState::NAME, "base is too large"))?
+    {
+        writes.insert(keys.compacted_document_chunk_key(room, number, index), None);
     }
     for (index, chunk) in (0..).zip(base.chunks(CHUNK_BYTES)) {
-        writes.insert(keys.base_chunk(room, number, index), Some(Bytes::copy_from_slice(chunk)));
+        writes.insert(keys.compacted_document_chunk_key(room, number, index), Some(Bytes::copy_from_slice(chunk)));
     }
     let stored = keys.updates_after(room, number, Revision(0));
     let end = keys.updates_after(room, number, replaced).start;
@@ -54,7 +56,7 @@ pub fn store_compacted_document(
         writes.insert(pair?.0.into(), None);
     }
     let (updates, bytes) = count_updates_after(reads, &keys, room, number, upto, &document)?;
-    let header = LocalHeader {
+    let header = DocumentCompactionState {
         base_revision: upto,
         kept_from: replaced,
         base_bytes: base.len() as u64,
@@ -76,7 +78,7 @@ fn count_updates_after(
     room: RoomUid,
     number: DocumentNumber,
     after: Revision,
-    document: &DocumentHeader,
+    document: &DocumentMetadata,
 ) -> Result<(u64, u64), TableError> {
     if after == document.revision {
         return Ok((0, 0));

@@ -28,7 +28,7 @@ pub fn sweep(
 ) -> Result<(Writes, Option<SweepCursor>), TableError> {
     let keys = Keys::new(group);
     let (all, limit) = (keys.all_replica_local_keys(), limit.max(1));
-    let mut from = after.map_or(all.start, |cursor| keys.local_document(cursor.room, cursor.document));
+    let mut from = after.map_or(all.start, |cursor| keys.local_document_key_prefix(cursor.room, cursor.document));
     let (mut writes, mut looked_at) = (Writes::new(), 0);
     loop {
         let Some((key, _)) = reads.scan(&from, &all.end).next().transpose()? else { return Ok((writes, None)) };
@@ -37,7 +37,7 @@ pub fn sweep(
             return Ok((writes, Some(SweepCursor { room, document })));
         }
         looked_at += 1;
-        let end = keys.local_document_end(room, document);
+        let end = keys.local_document_end_key(room, document);
         if is_document_or_room_deleted(reads, group, room, document)? {
             for pair in reads.scan(&key, &end) {
                 let (key, _) = pair?;

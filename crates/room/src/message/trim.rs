@@ -6,7 +6,7 @@
 
 use conclave_types::{RoomUid, Timestamp};
 
-use super::{MessageLog, MessageRecord, SPACING_MS};
+use super::{MessageLogSummary, MessageRecord, SPACING_MS};
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
@@ -45,7 +45,7 @@ pub(crate) fn trim(
 fn next_messages_to_trim(
     state: &State<'_>,
     room: RoomUid,
-    log: &mut MessageLog,
+    log: &mut MessageLogSummary,
     most: usize,
 ) -> Result<Vec<Vec<u8>>, TableError> {
     let (range, clock) = (state.keys.messages_after(room, log.trimmed_to), state.clock());
@@ -58,9 +58,10 @@ fn next_messages_to_trim(
             break;
         }
         bytes += record.message.len();
-        log.trimmed_to = Keys::parse_revision(&key)?;
+        log.trimmed_to = Keys::parse_trailing_revision(&key)?;
         let left = log.count.checked_sub(1).zip(log.bytes.checked_sub(record.message.len() as u64));
-        (log.count, log.bytes) = left.ok_or_else(|| damaged(MessageLog::NAME, "it counts fewer than are stored"))?;
+        (log.count, log.bytes) =
+            left.ok_or_else(|| damaged(MessageLogSummary::NAME, "it counts fewer than are stored"))?;
         to_delete.push(key.into());
     }
     Ok(to_delete)

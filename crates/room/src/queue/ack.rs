@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use conclave_types::{DeliveryId, ParticipantName, QueueName, RoomUid};
 
-use super::pack::{FIRST_ATTEMPT, IndexSet};
-use super::{DeliveryHistory, InFlight, LossMark, Packed, Queue};
+use super::pack::{FIRST_ATTEMPT, PackItemSet};
+use super::{DeliveryHistory, DisconnectMark, InFlightRecord, Packed, Queue};
 use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveryResult, Outcome, Receiver, Refusal, TableError, Tables};
@@ -69,7 +69,7 @@ pub(crate) struct CheckedDeliveries {
 /// The lease of an item.
 #[derive(Debug, Clone)]
 pub(crate) enum Held {
-    Alone(Arc<InFlight>),
+    Alone(Arc<InFlightRecord>),
     Packed(Packed),
 }
 
@@ -104,10 +104,10 @@ impl Held {
         }
     }
 
-    pub fn loss_mark(&self) -> LossMark {
+    pub fn loss_mark(&self) -> DisconnectMark {
         match self {
             Held::Alone(in_flight) => in_flight.loss_mark,
-            Held::Packed(packed) => packed.lease().map_or(LossMark::Unmarked, |lease| lease.loss_mark),
+            Held::Packed(packed) => packed.lease().map_or(DisconnectMark::Unmarked, |lease| lease.loss_mark),
         }
     }
 
@@ -219,7 +219,7 @@ impl Queue {
         if let Some(history) = load(&state.overlay, &ready)? {
             return Ok(Some(history));
         }
-        let until = state.keys.delayed_until(self.room, self.number, number);
+        let until = state.keys.item_delay_end_key(self.room, self.number, number);
         match load(&state.overlay, &until)? {
             Some(super::item::DelayedUntil(due)) => {
                 load(&state.overlay, &state.keys.delayed(self.room, self.number, due, number))
@@ -239,22 +239,22 @@ fn remove_acked_items(state: &mut State<'_>, queue: &mut Queue, current: &[(u64,
         match &settled[0] {
             (item, Held::Alone(in_flight)) => settle(state, queue, *item, in_flight)?,
             (_, Held::Packed(packed)) => {
-                let place = |(item, _): &(u64, Held)| IndexSet::one((item - packed.first) as u32);
+                let place = |(item, _): &(u64, Held)| PackItemSet::one((item - packed.first) as u32);
                 queue.remove_acked_items_from_pack(
                     state,
                     packed.first,
-                    settled.iter().map(place).fold(IndexSet::default(), IndexSet::with),
+                    settled.iter().map(place).fold(PackItemSet::default(), PackItemSet::with),
                 )?;
             }
         }
         for (item, _) in settled {
-            queue.advance_lowest_leased_item(*item);
+            queue.advance_lease_scan_start(*item);
         }
     }
     Ok(())
 }
 
-fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFlight) -> Result<(), TableError> {
+fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFlightRecord) -> Result<(), TableError> {
     let (room, number) = (queue.room, queue.number);
     state.set_in_flight(room, number, item, None);
     if in_flight.has_options {
@@ -262,5 +262,5 @@ fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFli
         return queue.remove(state, item, &record);
     }
     state.overlay.delete(state.keys.item(room, number, item));
-    queue.header.remove_bytes(in_flight.bytes)
+    queue.header.subtract_item_bytes(in_flight.bytes)
 }

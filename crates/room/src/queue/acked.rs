@@ -17,7 +17,7 @@ use crate::state::State;
 const BLOCK_ITEMS: u64 = 128;
 
 /// Returns the number of the block that contains an item.
-pub(crate) fn block_of(item: u64) -> u64 {
+pub(crate) fn ack_block_number_of_item(item: u64) -> u64 {
     item / BLOCK_ITEMS
 }
 
@@ -46,7 +46,7 @@ impl Run {
 
 impl AckedBlock {
     /// Returns the attempt on which an item of this block was acknowledged, or `None` if it was not.
-    pub fn attempt_of(&self, item: u64) -> Option<u32> {
+    pub fn acked_attempt_of_item(&self, item: u64) -> Option<u32> {
         let place = offset_in_block(item);
         let run = self.runs[..self.runs.partition_point(|run| run.first <= place)].last()?;
         (place < run.end()).then_some(run.attempt)
@@ -56,7 +56,7 @@ impl AckedBlock {
     /// is unchanged.
     pub fn add(&mut self, item: u64, attempt: u32, time: Timestamp) {
         self.time = self.time.max(time);
-        if self.attempt_of(item).is_some() {
+        if self.acked_attempt_of_item(item).is_some() {
             return;
         }
         let first = offset_in_block(item);
@@ -77,7 +77,7 @@ impl AckedBlock {
         }
     }
 
-    pub fn forget_at(&self) -> Timestamp {
+    pub fn record_expiry_time(&self) -> Timestamp {
         self.time.plus_ms(ACK_RETENTION_MS)
     }
 
@@ -85,7 +85,7 @@ impl AckedBlock {
     #[cfg(test)]
     pub fn items(&self, block: u64) -> impl Iterator<Item = (u64, u32)> {
         (block * BLOCK_ITEMS..(block + 1) * BLOCK_ITEMS)
-            .filter_map(|item| self.attempt_of(item).map(|attempt| (item, attempt)))
+            .filter_map(|item| self.acked_attempt_of_item(item).map(|attempt| (item, attempt)))
     }
 }
 
@@ -126,12 +126,14 @@ impl Queue {
     /// Records the given (item, attempt) pairs as acknowledged at the current time.
     pub fn remember_acked(&mut self, state: &mut State<'_>, acked: &[(u64, u32)]) -> Result<(), TableError> {
         let clock = state.clock();
-        for acked in acked.chunk_by(|(one, _), (next, _)| block_of(*one) == block_of(*next)) {
-            let number = block_of(acked[0].0);
+        for acked in
+            acked.chunk_by(|(one, _), (next, _)| ack_block_number_of_item(*one) == ack_block_number_of_item(*next))
+        {
+            let number = ack_block_number_of_item(acked[0].0);
             let mut block = state.acked(self.room, self.number, number)?.unwrap_or_default();
             acked.iter().for_each(|(item, attempt)| block.add(*item, *attempt, clock));
-            let forget_at = block.forget_at();
-            state.set_acked(self.room, self.number, number, Some(block));
+            let forget_at = block.record_expiry_time();
+            state.set_acked_block(self.room, self.number, number, Some(block));
             if self.header.timer(QueueTimer::Acked).is_some() {
                 self.header.acked_from = self.header.acked_from.min(number);
             } else {

@@ -25,13 +25,13 @@ impl Apply for ConfigureQueue {
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let ConfigureQueue { room, queue: ref name, how, settings } = self;
         let mut queue = match how {
-            Configure::Create => Queue::find_or_begin(state, room, name)?,
+            Configure::Create => Queue::find_or_prepare_new(state, room, name)?,
             Configure::Update => Queue::find(state, room, name)?,
         };
         if how == Configure::Create && !queue.is_new {
             return Err(Refusal::QueueExists.into());
         }
-        let most_before = queue.header.settings.consumer_limit();
+        let most_before = queue.header.settings.max_deliveries_per_consumer();
         settings.apply(&mut queue.header.settings);
         if queue.header.settings.dead_letter_queue.as_ref() == Some(name) {
             return Err(Refusal::SameQueue.into());
@@ -39,7 +39,7 @@ impl Apply for ConfigureQueue {
         // The new settings may allow deliveries that the old settings blocked, so wake the waiting consumers. If the
         // lease limit per consumer was raised, also wake the consumers that had reached the old limit.
         queue.wake();
-        if queue.header.settings.consumer_limit() > most_before {
+        if queue.header.settings.max_deliveries_per_consumer() > most_before {
             state.emit(Effect::ConsumersFreed { room, queue: name.clone() });
         }
         Ok(Outcome::QueueConfigured { revision: queue.store(state)? })

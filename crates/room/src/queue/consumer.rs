@@ -184,7 +184,7 @@ impl Queue {
         // A lease has ended, so the queue may be below its in-flight limit again. Wake all consumers, because any of
         // them may have been blocked by that limit.
         self.wake();
-        self.header.remove_leased(count)
+        self.header.decrease_leased_count(count)
     }
 }
 

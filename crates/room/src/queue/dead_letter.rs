@@ -6,7 +6,7 @@
 
 use conclave_types::{QueueName, Revision};
 
-use super::{DeadLetter, DeadReason, DeliveryHistory, Item, Queue, QueueHeader, QueueStatus};
+use super::{DeadLetter, DeadLetterReason, DeliveryHistory, Item, Queue, QueueHeader, QueueStatus};
 use crate::TableError;
 use crate::codec::damaged;
 use crate::state::State;
@@ -24,7 +24,7 @@ impl Queue {
         number: u64,
         item: Item,
         history: DeliveryHistory,
-        reason: DeadReason,
+        reason: DeadLetterReason,
         mut dead_letters: Queue,
         revision: Revision,
     ) -> Result<(), TableError> {
@@ -55,7 +55,7 @@ impl Queue {
     }
 
     /// Returns the dead-letter queue for this item, or `None` if the item cannot be dead-lettered.
-    pub fn dead_letters(&self, state: &mut State<'_>, item: &Item) -> Result<Option<Queue>, TableError> {
+    pub fn dead_letter_queue_for(&self, state: &mut State<'_>, item: &Item) -> Result<Option<Queue>, TableError> {
         let name = dead_letter_name(&self.header)?;
         if item.dead.is_some() || name == self.header.name {
             return Ok(None);

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use conclave_types::Timestamp;
 
 use super::Queue;
-use super::expire::{expired_index_entries, scan_start};
-use super::item::SentMessage;
+use super::expire::{expired_index_entries, index_scan_start_time};
+use super::item::MessageIdRecord;
 use crate::advance::Budget;
 use crate::codec::Record;
 use crate::keys::QueueTimer;
@@ -16,7 +16,7 @@ use crate::{TableError, TableReads, Tables};
 impl Queue {
     /// Returns the number of the item sent with this message id, if the id is still in the deduplication window.
     pub fn item_sent_with_message_id(&self, state: &State<'_>, message: &[u8]) -> Result<Option<u64>, TableError> {
-        let record: Option<SentMessage> =
+        let record: Option<MessageIdRecord> =
             load(&state.overlay, &state.keys.message_id_key(self.room, self.number, message))?;
         Ok(record.filter(|record| record.forget_at > state.clock()).map(|record| record.item))
     }
@@ -28,12 +28,12 @@ impl Queue {
         }
         let forget_at = state.clock().plus_ms(window);
         let key = state.keys.message_id_key(self.room, self.number, message);
-        if let Some(SentMessage { forget_at, .. }) = load(&state.overlay, &key)? {
+        if let Some(MessageIdRecord { forget_at, .. }) = load(&state.overlay, &key)? {
             // This message id was used before, and its old record has expired but is still stored. Delete the old
             // expiry key.
             state.overlay.delete(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message));
         }
-        state.overlay.put(key, SentMessage { item, forget_at }.encode());
+        state.overlay.put(key, MessageIdRecord { item, forget_at }.encode());
         state
             .overlay
             .put(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message), bytes::Bytes::new());
@@ -61,7 +61,7 @@ impl Queue {
             for (key, _) in pairs {
                 let (_, message) = keys.parse_message_id_expiry_key(&key)?;
                 let sent = keys.message_id_key(self.room, self.number, &message);
-                let record: Option<SentMessage> = load(&state.overlay, &sent)?;
+                let record: Option<MessageIdRecord> = load(&state.overlay, &sent)?;
                 if record.is_some_and(|record| items.contains(&record.item)) {
                     state.overlay.delete(key.into());
                     state.overlay.delete(sent);
@@ -79,7 +79,7 @@ impl Queue {
         budget: &mut Budget,
     ) -> Result<(), TableError> {
         let (keys, range) =
-            (state.keys, state.keys.message_id_expiries_from(self.room, self.number, scan_start(deadline)));
+            (state.keys, state.keys.message_id_expiries_from(self.room, self.number, index_scan_start_time(deadline)));
         let mut over =
             expired_index_entries(state, &range, |key| Ok(keys.parse_message_id_expiry_key(key)?.0), budget)?;
         while let Some((key, _)) = over.take(budget) {

@@ -15,7 +15,7 @@ const ISOLATION_MS: u64 = 10_000;
 
 /// Reason why an item was dead-lettered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DeadReason {
+pub enum DeadLetterReason {
     /// The item reached the queue's maximum number of attempts.
     TooManyAttempts,
     /// A consumer rejected the item.
@@ -29,7 +29,7 @@ pub struct DeadLetter {
     pub queue: QueueName,
     pub item: u64,
     pub time: Timestamp,
-    pub reason: DeadReason,
+    pub reason: DeadLetterReason,
     pub attempts: u32,
     /// The item's group in the original queue. Groups do not apply in the dead-letter queue.
     pub group: Option<Bytes>,
@@ -43,8 +43,8 @@ impl DeadLetter {
         writer.varint(self.item);
         writer.time(self.time);
         writer.u8(match self.reason {
-            DeadReason::TooManyAttempts => 1,
-            DeadReason::Rejected => 2,
+            DeadLetterReason::TooManyAttempts => 1,
+            DeadLetterReason::Rejected => 2,
         });
         writer.varint(self.attempts.into());
         writer.u8(self.group.is_some().into());
@@ -56,8 +56,8 @@ impl DeadLetter {
     pub(super) fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (queue, item, time) = (reader.queue_name()?, reader.varint()?, reader.time()?);
         let reason = match reader.u8()? {
-            1 => DeadReason::TooManyAttempts,
-            2 => DeadReason::Rejected,
+            1 => DeadLetterReason::TooManyAttempts,
+            2 => DeadLetterReason::Rejected,
             _ => return Err(reader.damaged("unknown reason")),
         };
         let attempts = reader.u32()?;
@@ -153,7 +153,7 @@ impl DeliveryHistory {
     }
 
     /// Counts the failures in this history in which the consumer crashed while holding several items.
-    pub fn shared_losses(&self) -> usize {
+    pub fn count_crashes_with_several_items(&self) -> usize {
         self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss).count()
     }
 
@@ -161,7 +161,7 @@ impl DeliveryHistory {
     /// for an idle consumer to receive the item. The consumer that receives the item gets no other item for the same
     /// duration.
     pub fn isolation_ms(&self) -> u64 {
-        ISOLATION_MS << self.shared_losses()
+        ISOLATION_MS << self.count_crashes_with_several_items()
     }
 
     pub fn add(&mut self, failure: Failure) {

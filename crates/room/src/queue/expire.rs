@@ -8,11 +8,11 @@ use bytes::Bytes;
 use conclave_types::{FeatureLevel, Revision, RoomUid, Timestamp};
 
 use super::ack::Held;
-use super::lost_lease::{LostLease, lost_together_with_later_lease};
+use super::lost_lease::{ExpiredLease, flag_leases_lost_in_same_crash_as_later_lease};
 use super::nack::FailedDelivery;
-use super::packed::{leased_packs, lowest_possible_pack_start};
+use super::packed::{lowest_possible_pack_start, packs_that_may_have_leases};
 use super::place::Left;
-use super::{AckedBlock, DeliveryHistory, InFlight, Packed, Queue, block_of};
+use super::{AckedBlock, DeliveryHistory, InFlightRecord, Packed, Queue, ack_block_number_of_item};
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber, QueueTimer};
@@ -25,7 +25,7 @@ use crate::{TableError, TableReads, Tables};
 const SPACING_MS: u64 = 20;
 
 /// Returns when to scan a time-ordered index next. `head` is the earliest deadline in the index.
-fn next_scan(head: Timestamp, clock: Timestamp) -> Timestamp {
+fn next_index_scan_time(head: Timestamp, clock: Timestamp) -> Timestamp {
     if head <= clock { head } else { head.max(clock.plus_ms(SPACING_MS)) }
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn expired_index_entries(
         let (key, value) = pair?;
         let time = time_of(&key)?;
         if time > clock || over.pairs.len() >= budget.left() {
-            over.next = Some(next_scan(time, clock));
+            over.next = Some(next_index_scan_time(time, clock));
             break;
         }
         over.pairs.push_back((time, key, value));
@@ -76,7 +76,7 @@ pub(crate) fn expired_index_entries(
 /// Returns the time at which to start scanning a time-ordered index after the index's timer has fired. The timer's
 /// deadline may be up to `SPACING_MS` later than the earliest entry. So the scan starts `SPACING_MS` before the
 /// deadline.
-pub(crate) fn scan_start(deadline: Timestamp) -> Timestamp {
+pub(crate) fn index_scan_start_time(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn fire(
 
 struct Leases {
     /// Expired leases, as many as the command's work budget allows.
-    over: Vec<LostLease>,
+    over: Vec<ExpiredLease>,
     /// The lowest item number that is still leased after this scan.
     first_left: Option<u64>,
     /// Time of the next scan for expired leases.
@@ -164,13 +164,13 @@ impl Queue {
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
-            are_close = lost_together_with_later_lease(&all);
+            are_close = flag_leases_lost_in_same_crash_as_later_lease(&all);
         }
         for ((item, deadline, held), is_close_to_later) in all.into_iter().zip(are_close) {
             let next_scan = match deadline < clock {
                 true if budget.left() > 0 => {
-                    budget.spend_item(held.bytes());
-                    leases.over.push(LostLease { item, deadline, held, is_close_to_later });
+                    budget.charge_one_item(held.bytes());
+                    leases.over.push(ExpiredLease { item, deadline, held, is_close_to_later });
                     continue;
                 }
                 true => clock,
@@ -200,7 +200,9 @@ impl Queue {
         first_pack: u64,
     ) -> Result<Vec<(u64, Timestamp, Held)>, TableError> {
         let (mut leases, firsts) = (Vec::new(), first_pack..items.end);
-        for pack in leased_packs(&state.overlay, &state.keys, (self.room, self.number), &self.header, firsts) {
+        for pack in
+            packs_that_may_have_leases(&state.overlay, &state.keys, (self.room, self.number), &self.header, firsts)
+        {
             let (first, pack) = pack?;
             let pack = Arc::new(pack);
             for lease in &pack.leases {
@@ -214,8 +216,8 @@ impl Queue {
         let [from, to] = [items.start, items.end].map(|item| state.keys.in_flight(self.room, self.number, item));
         for pair in state.overlay.scan(&from, &to) {
             let (key, value) = pair?;
-            let in_flight = Arc::new(InFlight::decode(value)?);
-            leases.push((Keys::parse_item(&key)?, in_flight.deadline, Held::Alone(in_flight)));
+            let in_flight = Arc::new(InFlightRecord::decode(value)?);
+            leases.push((Keys::parse_trailing_number(&key)?, in_flight.deadline, Held::Alone(in_flight)));
         }
         leases.sort_by_key(|(item, ..)| *item);
         Ok(leases)
@@ -228,19 +230,19 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.delayed_from(self.room, self.number, scan_start(deadline));
+        let range = state.keys.delayed_key_range_from(self.room, self.number, index_scan_start_time(deadline));
         let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut is_seen = false;
         while let Some((key, value)) = over.take(budget) {
-            let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
+            let (number, history) = (Keys::parse_trailing_number(&key)?, DeliveryHistory::decode(value)?);
             state.overlay.delete(key.into());
-            state.overlay.delete(state.keys.delayed_until(self.room, self.number, number));
-            self.header.remove_delayed()?;
-            let was_isolated = self.remove_suspect(number);
+            state.overlay.delete(state.keys.item_delay_end_key(self.room, self.number, number));
+            self.header.decrease_delayed_count()?;
+            let was_isolated = self.remove_crash_suspect(number);
             let item = self.item(state, number)?;
-            budget.spend_item(item.item.len());
+            budget.charge_one_item(item.item.len());
             if history.is_suspect() && !was_isolated {
-                self.add_suspect(state, number, item.priority, &history)?;
+                self.add_crash_suspect(state, number, item.priority, &history)?;
             } else {
                 self.make_ready(state, number, item.priority, &history)?;
             }
@@ -259,13 +261,13 @@ impl Queue {
         deadline: Timestamp,
         budget: &mut Budget,
     ) -> Result<bool, TableError> {
-        let range = state.keys.expiries_from(self.room, self.number, scan_start(deadline));
+        let range = state.keys.item_expiry_key_range_from(self.room, self.number, index_scan_start_time(deadline));
         let mut over = expired_index_entries(state, &range, |key| Ok(Keys::parse_time_and_item(key)?.0), budget)?;
         let mut expired = 0;
         while let Some((key, _)) = over.take(budget) {
-            let number = Keys::parse_item(&key)?;
+            let number = Keys::parse_trailing_number(&key)?;
             let item = self.item(state, number)?;
-            budget.spend_item(item.item.len());
+            budget.charge_one_item(item.item.len());
             match self.leave(state, number, &item)? {
                 // The item is leased, so delete only its expiry key. The expiry time is checked again if the delivery
                 // fails.
@@ -287,22 +289,22 @@ impl Queue {
     /// Deletes expired acknowledgement records in order of item number. Stops at the first record that has not expired.
     fn delete_expired_ack_records(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<(), TableError> {
         let clock = state.clock();
-        let range = Keys::range_to_end_of_index(state.keys.acked(self.room, self.number, self.header.acked_from));
+        let range = Keys::key_range_from_item_onwards(state.keys.acked(self.room, self.number, self.header.acked_from));
         let (mut forgotten, mut next) = (Vec::new(), None);
         for pair in state.overlay.scan(&range.start, &range.end) {
             let (key, value) = pair?;
-            let forget_at = AckedBlock::decode(value)?.forget_at();
+            let forget_at = AckedBlock::decode(value)?.record_expiry_time();
             let is_old = forget_at <= clock;
             if !is_old || forgotten.len() >= budget.left() {
                 let look_at = if is_old { clock } else { forget_at.max(clock.plus_ms(SPACING_MS)) };
-                next = Some((Keys::parse_item(&key)?, look_at));
+                next = Some((Keys::parse_trailing_number(&key)?, look_at));
                 break;
             }
-            forgotten.push(Keys::parse_item(&key)?);
+            forgotten.push(Keys::parse_trailing_number(&key)?);
         }
         budget.spend(forgotten.len());
-        forgotten.into_iter().for_each(|block| state.set_acked(self.room, self.number, block, None));
-        self.header.acked_from = next.map_or(block_of(self.header.last_item) + 1, |(block, _)| block);
+        forgotten.into_iter().for_each(|block| state.set_acked_block(self.room, self.number, block, None));
+        self.header.acked_from = next.map_or(ack_block_number_of_item(self.header.last_item) + 1, |(block, _)| block);
         if let Some((_, look_at)) = next {
             self.watch(state, QueueTimer::Acked, look_at);
         }

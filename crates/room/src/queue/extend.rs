@@ -7,7 +7,7 @@ use conclave_types::{DeliveryId, QueueName, RoomUid};
 use super::ack::{CheckedDeliveries, Held, check_deliveries};
 use super::lost_lease::stored_lease_ms;
 use super::pack::PackLease;
-use super::{InFlight, Queue};
+use super::{InFlightRecord, Queue};
 use crate::Outcome;
 use crate::keys::QueueTimer;
 use crate::state::State;
@@ -48,7 +48,7 @@ impl Apply for ExtendLeases {
         for (item, held) in current {
             match held {
                 Held::Alone(in_flight) => {
-                    let extended = InFlight { deadline, lease_ms, ..Arc::unwrap_or_clone(in_flight) };
+                    let extended = InFlightRecord { deadline, lease_ms, ..Arc::unwrap_or_clone(in_flight) };
                     state.set_in_flight(room, queue.number, item, Some(Arc::new(extended)));
                 }
                 Held::Packed(packed) => {

@@ -129,7 +129,7 @@ impl Meter {
     }
 
     /// Returns the event counts of the last complete window.
-    pub fn last_complete_window(mut self, clock: Timestamp) -> Flow {
+    pub fn counts_of_last_complete_window(mut self, clock: Timestamp) -> Flow {
         self.at(clock);
         self.last
     }
@@ -184,32 +184,32 @@ impl QueueHeader {
         &mut self.timers[timer as usize]
     }
 
-    pub fn remove_leased(&mut self, count: u64) -> Result<(), TableError> {
+    pub fn decrease_leased_count(&mut self, count: u64) -> Result<(), TableError> {
         self.leased = less(self.leased, count, "fewer items are leased than in flight")?;
         Ok(())
     }
 
-    pub fn remove_delayed(&mut self) -> Result<(), TableError> {
+    pub fn decrease_delayed_count(&mut self) -> Result<(), TableError> {
         self.delayed = less(self.delayed, 1, "fewer items are delayed than wait for their time")?;
         Ok(())
     }
 
-    pub fn remove_grouped(&mut self) -> Result<(), TableError> {
+    pub fn decrease_grouped_count(&mut self) -> Result<(), TableError> {
         self.grouped = less(self.grouped, 1, "fewer items wait in groups than there are")?;
         Ok(())
     }
 
-    pub fn remove_bytes(&mut self, bytes: u64) -> Result<(), TableError> {
+    pub fn subtract_item_bytes(&mut self, bytes: u64) -> Result<(), TableError> {
         self.bytes = less(self.bytes, bytes, "items hold fewer bytes than one of them")?;
         Ok(())
     }
 
-    pub fn remove_undelivered(&mut self, count: u64) -> Result<(), TableError> {
+    pub fn decrease_undelivered_count(&mut self, count: u64) -> Result<(), TableError> {
         self.fresh.count = less(self.fresh.count, count, "fewer items are fresh than there are")?;
         Ok(())
     }
 
-    pub fn remove_ready(&mut self, priority: u8) -> Result<(), TableError> {
+    pub fn decrease_ready_count(&mut self, priority: u8) -> Result<(), TableError> {
         let level = self.level(priority)?;
         level.count = less(level.count, 1, "fewer items are ready than there are")?;
         Ok(())
@@ -370,8 +370,8 @@ mod tests {
     fn rate_meter_returns_counts_of_the_last_complete_time_window() {
         let mut meter = Meter::default();
         meter.at(Timestamp(METER_MS)).sent = 7;
-        assert_eq!(meter.last_complete_window(Timestamp(METER_MS + 1)).sent, 0);
-        assert_eq!(meter.last_complete_window(Timestamp(2 * METER_MS)).sent, 7);
-        assert_eq!(meter.last_complete_window(Timestamp(3 * METER_MS)).sent, 0);
+        assert_eq!(meter.counts_of_last_complete_window(Timestamp(METER_MS + 1)).sent, 0);
+        assert_eq!(meter.counts_of_last_complete_window(Timestamp(2 * METER_MS)).sent, 7);
+        assert_eq!(meter.counts_of_last_complete_window(Timestamp(3 * METER_MS)).sent, 0);
     }
 }

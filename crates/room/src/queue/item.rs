@@ -4,7 +4,7 @@ use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Sequence, SessionId, Timestamp};
 
 use super::delivery_history::{DeadLetter, DeliveryHistory};
-use crate::codec::{Reader, Record, Writer, varint_bytes};
+use crate::codec::{Reader, Record, Writer, encoded_varint_len};
 use crate::{Receiver, TableError};
 
 /// Stored content and options of an item. The record is written once. An item that shares a record with others (a
@@ -84,21 +84,21 @@ impl Record for Item {
     fn expected_bytes(&self) -> usize {
         const PRIORITY_AND_FLAGS: usize = 2;
         let sender = self.sender.as_bytes().len();
-        let numbers = [sender as u64, self.send_time.0, self.revision.0].map(varint_bytes).iter().sum::<usize>();
+        let numbers = [sender as u64, self.send_time.0, self.revision.0].map(encoded_varint_len).iter().sum::<usize>();
         numbers + sender + PRIORITY_AND_FLAGS + self.item.len()
     }
 }
 
 /// Stored state of a leased item.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct InFlight {
+pub(crate) struct InFlightRecord {
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
     /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
-    pub loss_mark: LossMark,
+    pub loss_mark: DisconnectMark,
     /// True if the item has a priority, an expiry time or a group.
     pub has_options: bool,
     /// Size of the item as it was sent.
@@ -107,7 +107,7 @@ pub(crate) struct InFlight {
     pub history: DeliveryHistory,
 }
 
-impl InFlight {
+impl InFlightRecord {
     pub fn attempt(&self) -> u32 {
         self.history.attempts
     }
@@ -121,7 +121,7 @@ impl InFlight {
 /// flag determines the [`FailureKind`](super::FailureKind). The numeric values are stored on disk. At feature level 1
 /// the value is always 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum LossMark {
+pub(crate) enum DisconnectMark {
     #[default]
     Unmarked = 0,
     /// The client disconnected. If the client turns out to have crashed, the queue blames the crash on this item.
@@ -134,15 +134,15 @@ const RECEIVER_UNNAMED: u8 = 1;
 const RECEIVER_SESSION: u8 = 2;
 const RECEIVER_REQUEST: u8 = 3;
 const RECEIVER_CONSUMER: u8 = 4;
-/// Bit mask for the kind of [`Receiver`] in the first byte that `write_receiver` writes. The other bits of that byte
-/// hold the [`LossMark`] and the `HAS_LEASE_MS` flag.
+/// Bit mask for the kind of [`Receiver`] in the first byte that `write_receiver_and_lease_fields` writes. The other bits of that byte
+/// hold the [`DisconnectMark`] and the `HAS_LEASE_MS` flag.
 const RECEIVER_KIND: u8 = 0x0f;
 const LOSS_MARK: u8 = 0x70;
 const LOSS_MARK_SHIFT: u32 = 4;
 /// Bit in the byte that encodes the kind of receiver. The bit is set if the lease duration follows that byte.
 const HAS_LEASE_MS: u8 = 0x80;
 
-impl Record for InFlight {
+impl Record for InFlightRecord {
     const NAME: &'static str = "in-flight item";
     /// Version 2 added the item's size, the `has_options` flag and the failures.
     const VERSION: u8 = 2;
@@ -151,7 +151,7 @@ impl Record for InFlight {
         writer.time(self.deadline);
         writer.varint(self.history.attempts.into());
         writer.bytes(self.consumer.as_bytes());
-        write_receiver(&self.receiver, self.loss_mark, self.lease_ms, writer);
+        write_receiver_and_lease_fields(&self.receiver, self.loss_mark, self.lease_ms, writer);
         writer.u8(self.has_options.into());
         writer.varint(self.bytes);
         self.history.write_history_without_attempts(writer);
@@ -159,16 +159,21 @@ impl Record for InFlight {
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (deadline, attempts, consumer) = (reader.time()?, reader.u32()?, reader.text()?);
-        let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
+        let (receiver, loss_mark, lease_ms) = read_receiver_and_lease_fields(reader)?;
         let (has_options, bytes) = (reader.flag()?, reader.varint()?);
         let history = DeliveryHistory::read_history_without_attempts(attempts, reader)?;
-        Ok(InFlight { deadline, lease_ms, consumer, receiver, loss_mark, has_options, bytes, history })
+        Ok(InFlightRecord { deadline, lease_ms, consumer, receiver, loss_mark, has_options, bytes, history })
     }
 }
 
 /// Encodes three fields of a lease: the receive call that took the lease, whether the consumer's client has
 /// disconnected, and the lease duration.
-pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms: u64, writer: &mut Writer) {
+pub(super) fn write_receiver_and_lease_fields(
+    receiver: &Receiver,
+    loss_mark: DisconnectMark,
+    lease_ms: u64,
+    writer: &mut Writer,
+) {
     let kind = match receiver {
         Receiver::Unnamed => RECEIVER_UNNAMED,
         Receiver::Session { .. } => RECEIVER_SESSION,
@@ -194,13 +199,15 @@ pub(super) fn write_receiver(receiver: &Receiver, loss_mark: LossMark, lease_ms:
     }
 }
 
-/// Decodes the three lease fields that [`write_receiver`] encodes.
-pub(super) fn read_receiver(reader: &mut Reader) -> Result<(Receiver, LossMark, u64), TableError> {
+/// Decodes the three lease fields that [`write_receiver_and_lease_fields`] encodes.
+pub(super) fn read_receiver_and_lease_fields(
+    reader: &mut Reader,
+) -> Result<(Receiver, DisconnectMark, u64), TableError> {
     let byte = reader.u8()?;
     let loss_mark = match (byte & LOSS_MARK) >> LOSS_MARK_SHIFT {
-        0 => LossMark::Unmarked,
-        1 => LossMark::Lost,
-        2 => LossMark::SharedLoss,
+        0 => DisconnectMark::Unmarked,
+        1 => DisconnectMark::Lost,
+        2 => DisconnectMark::SharedLoss,
         _ => return Err(reader.damaged("unknown loss mark")),
     };
     let lease_ms = if byte & HAS_LEASE_MS == 0 { 0 } else { reader.varint()? };
@@ -255,12 +262,12 @@ impl Record for ItemGroup {
 
 /// Deduplication record for a message id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SentMessage {
+pub(crate) struct MessageIdRecord {
     pub item: u64,
     pub forget_at: Timestamp,
 }
 
-impl Record for SentMessage {
+impl Record for MessageIdRecord {
     const NAME: &'static str = "sent message";
 
     fn write(&self, writer: &mut Writer) {
@@ -269,13 +276,13 @@ impl Record for SentMessage {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(SentMessage { item: reader.varint()?, forget_at: reader.time()? })
+        Ok(MessageIdRecord { item: reader.varint()?, forget_at: reader.time()? })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::delivery_history::{DeadReason, Failure, FailureKind};
+    use super::super::delivery_history::{DeadLetterReason, Failure, FailureKind};
     use super::*;
 
     #[test]
@@ -298,7 +305,7 @@ mod tests {
             queue: "q".parse().unwrap(),
             item: 6,
             time: Timestamp(7),
-            reason: DeadReason::Rejected,
+            reason: DeadLetterReason::Rejected,
             attempts: 8,
             group: None,
             failures: vec![failure.clone()],
@@ -321,7 +328,7 @@ mod tests {
         assert_eq!(DeliveryHistory::decode(history.encode()), Ok(history));
         assert_eq!(&DelayedUntil(Timestamp(5)).encode()[..], [1, 5]);
         assert_eq!(&ItemGroup { head: 5 }.encode()[..], [1, 5]);
-        assert_eq!(&SentMessage { item: 5, forget_at: Timestamp(6) }.encode()[..], [1, 5, 6]);
+        assert_eq!(&MessageIdRecord { item: 5, forget_at: Timestamp(6) }.encode()[..], [1, 5, 6]);
     }
 
     fn failure(kind: FailureKind) -> Failure {
@@ -330,12 +337,12 @@ mod tests {
 
     #[test]
     fn in_flight_record_encoding_is_stable() {
-        let with = |receiver| InFlight {
+        let with = |receiver| InFlightRecord {
             deadline: Timestamp(1),
             lease_ms: 0,
             consumer: "c".into(),
             receiver,
-            loss_mark: LossMark::Unmarked,
+            loss_mark: DisconnectMark::Unmarked,
             has_options: true,
             bytes: 5,
             history: DeliveryHistory { attempts: 2, ..DeliveryHistory::default() },
@@ -350,12 +357,12 @@ mod tests {
         let mut consumer = with(Receiver::Consumer { participant: "ann".parse().unwrap() });
         consumer.history.failures = vec![failure(FailureKind::LeaseEnded)];
         assert_eq!(&consumer.encode()[..], b"\x02\x01\x02\x01c\x04\x03ann\x01\x05\x01\x01c\x02\x01\x03why");
-        let lost = InFlight { loss_mark: LossMark::SharedLoss, ..unnamed.clone() };
+        let lost = InFlightRecord { loss_mark: DisconnectMark::SharedLoss, ..unnamed.clone() };
         assert_eq!(&lost.encode()[..], [2, 1, 2, 1, b'c', 0x21, 1, 5]);
-        let timed = InFlight { lease_ms: 300, ..lost.clone() };
+        let timed = InFlightRecord { lease_ms: 300, ..lost.clone() };
         assert_eq!(&timed.encode()[..], [2, 1, 2, 1, b'c', 0xa1, 0xac, 2, 1, 5]);
         for record in [unnamed, session, request, consumer, lost, timed] {
-            assert_eq!(InFlight::decode(record.encode()), Ok(record));
+            assert_eq!(InFlightRecord::decode(record.encode()), Ok(record));
         }
     }
 }

@@ -18,10 +18,10 @@ use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{DeliveryId, FeatureLevel, QueueName, RoomUid, Timestamp};
 
 use super::lost_lease::stored_lease_ms;
-use super::pack::{FIRST_ATTEMPT, IndexSet, PackLease};
-use super::packed::{ItemReader, leased_packs, lowest_possible_pack_start};
+use super::pack::{FIRST_ATTEMPT, PackItemSet, PackLease};
+use super::packed::{ItemReader, lowest_possible_pack_start, packs_that_may_have_leases};
 use super::place::ReadyItem;
-use super::{DeliveryHistory, InFlight, Item, LossMark, Queue, QueueState};
+use super::{DeliveryHistory, DisconnectMark, InFlightRecord, Item, Queue, QueueState};
 use crate::codec::Record;
 use crate::keys::{Keys, QueueTimer};
 use crate::state::State;
@@ -92,7 +92,7 @@ impl LeaseItems {
         if settings.state != QueueState::Active {
             return Ok(0);
         }
-        let available = queue.header.ready() + self.receivable_suspect_item_count(state, queue)?;
+        let available = queue.header.ready() + self.count_crash_suspects_for_consumer(state, queue)?;
         let mut most = available.min(u64::from(self.max_items)).min(MAX_BATCH_ITEMS as u64);
         if self.take {
             return Ok(most as usize);
@@ -109,7 +109,7 @@ impl LeaseItems {
 
     /// Returns the number of items in the queue that are suspected of crashing a consumer. Returns 0 if this command's
     /// consumer may not receive a suspected item now.
-    fn receivable_suspect_item_count(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
+    fn count_crash_suspects_for_consumer(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
             return Ok(0);
@@ -142,17 +142,19 @@ impl LeaseItems {
             return Ok(held);
         }
         let range =
-            Keys::range_to_end_of_index(state.keys.in_flight(self.room, queue.number, queue.header.leased_from));
+            Keys::key_range_from_item_onwards(state.keys.in_flight(self.room, queue.number, queue.header.leased_from));
         for pair in state.overlay.scan(&range.start, &range.end) {
             let (key, value) = pair?;
-            let in_flight = InFlight::decode(value)?;
+            let in_flight = InFlightRecord::decode(value)?;
             if in_flight.receiver == self.receiver && !in_flight.is_over(clock) {
-                let item = Keys::parse_item(&key)?;
+                let item = Keys::parse_trailing_number(&key)?;
                 held.push(delivered(item, queue.item(state, item)?, in_flight.attempt(), in_flight.deadline));
             }
         }
         let firsts = lowest_possible_pack_start(queue.header.leased_from)..u64::MAX;
-        for pack in leased_packs(&state.overlay, &state.keys, (self.room, queue.number), &queue.header, firsts) {
+        for pack in
+            packs_that_may_have_leases(&state.overlay, &state.keys, (self.room, queue.number), &queue.header, firsts)
+        {
             let (first, pack) = pack?;
             for lease in pack.leases.iter().filter(|lease| lease.receiver == self.receiver && !lease.is_over(clock)) {
                 for place in lease.places.iter() {
@@ -169,24 +171,24 @@ impl LeaseItems {
         let (clock, revision) = (state.clock(), state.next_revision(self.room)?);
         let lease_ms = if self.lease_ms == 0 { queue.header.settings.lease_ms } else { self.lease_ms };
         let deadline = if self.take { clock } else { clock.plus_ms(lease_ms) };
-        let suspect = match self.receivable_suspect_item_count(state, &queue)? {
+        let suspect = match self.count_crash_suspects_for_consumer(state, &queue)? {
             0 => None,
-            _ => queue.take_suspect(state)?,
+            _ => queue.take_next_crash_suspect(state)?,
         };
         let isolation_ms = suspect.as_ref().map_or(0, |(ready_item, _)| ready_item.history.isolation_ms());
         let suspect_of_call = suspect.as_ref().map(|(ready_item, _)| ready_item.number).filter(|_| !self.is_stream());
         let lease = PackLease {
-            places: IndexSet::default(),
+            places: PackItemSet::default(),
             deadline,
             lease_ms: stored_lease_ms(state.level, lease_ms),
             consumer: self.consumer.as_str().into(),
             receiver: self.receiver.clone(),
-            loss_mark: LossMark::Unmarked,
+            loss_mark: DisconnectMark::Unmarked,
         };
         let chosen = match suspect {
             Some((ready_item, item)) => vec![Chosen { ready_item, item: Some(item) }],
             None => {
-                let most = LeaseLimits { items: most, bytes: self.max_lease_bytes(state.level) };
+                let most = DeliveryBatchLimits { items: most, bytes: self.max_lease_bytes(state.level) };
                 choose(state, &mut queue, most, (!self.take).then_some(&lease))?
             }
         };
@@ -227,8 +229,8 @@ impl LeaseItems {
     }
 
     /// Builds the in-flight record for an item that is stored in its own record.
-    fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlight {
-        InFlight {
+    fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlightRecord {
+        InFlightRecord {
             deadline: lease.deadline,
             lease_ms: lease.lease_ms,
             consumer: self.consumer.clone(),
@@ -243,7 +245,7 @@ impl LeaseItems {
 
 /// Limits on the items and bytes of one lease.
 #[derive(Clone, Copy)]
-struct LeaseLimits {
+struct DeliveryBatchLimits {
     items: usize,
     bytes: usize,
 }
@@ -265,7 +267,7 @@ struct Chosen {
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
-    most: LeaseLimits,
+    most: DeliveryBatchLimits,
     lease: Option<&PackLease>,
 ) -> Result<Vec<Chosen>, TableError> {
     let (mut chosen, mut bytes, mut expired, mut reader) =

@@ -14,14 +14,14 @@
 //! Each lease stores its own duration, because workers that share a consumer name may use durations from seconds to
 //! hours.
 //!
-//! If the host reports that a stream's client disconnected, each lease of the stream records this in a [`LossMark`].
+//! If the host reports that a stream's client disconnected, each lease of the stream records this in a [`DisconnectMark`].
 
 use std::collections::BTreeMap;
 
 use conclave_types::{FeatureLevel, Timestamp};
 
 use super::ack::Held;
-use super::{FailureKind, LossMark, Queue};
+use super::{DisconnectMark, FailureKind, Queue};
 use crate::TableError;
 use crate::codec::{Reader, Writer};
 use crate::state::State;
@@ -31,7 +31,7 @@ use crate::state::State;
 const MAX_LEASE_ENDS: usize = 8;
 
 /// A lease that expired.
-pub(crate) struct LostLease {
+pub(crate) struct ExpiredLease {
     pub item: u64,
     pub deadline: Timestamp,
     pub held: Held,
@@ -48,7 +48,7 @@ pub(crate) struct LeaseDeadline {
 }
 
 impl LeaseDeadline {
-    fn distance_ms(&self, other: &LeaseDeadline) -> u64 {
+    fn ms_between_deadlines(&self, other: &LeaseDeadline) -> u64 {
         other.deadline.since_ms(self.deadline).max(self.deadline.since_ms(other.deadline))
     }
 
@@ -56,7 +56,7 @@ impl LeaseDeadline {
     /// taken at feature level 1. At that level, every expired lease counts as a failed attempt.
     fn may_be_from_same_crash(&self, other: &LeaseDeadline) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
-        shorter_ms > 0 && self.distance_ms(other) <= shorter_ms / 2
+        shorter_ms > 0 && self.ms_between_deadlines(other) <= shorter_ms / 2
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
@@ -82,7 +82,7 @@ impl RecentLeaseDeadlines {
         // Remove the stored leases that `end` makes redundant. Deadlines arrive in order, so each future deadline is
         // closer to `end` than to any stored lease. A stored lease stays useful only if it has a longer duration than
         // `end`, because a longer lease matches deadlines that are further away.
-        self.0.retain(|other| other.lease_ms > end.lease_ms && other.distance_ms(&end) <= other.lease_ms / 2);
+        self.0.retain(|other| other.lease_ms > end.lease_ms && other.ms_between_deadlines(&end) <= other.lease_ms / 2);
         self.0.truncate(MAX_LEASE_ENDS - 1);
         self.0.push(end);
         is_close
@@ -104,7 +104,7 @@ impl RecentLeaseDeadlines {
 
 /// Returns one flag for each lease. The flag is true if the lease's consumer also holds a later-expiring lease that was
 /// probably lost in the same crash. `leases` must be sorted by deadline.
-pub(crate) fn lost_together_with_later_lease(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
+pub(crate) fn flag_leases_lost_in_same_crash_as_later_lease(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
     let mut later: BTreeMap<&str, RecentLeaseDeadlines> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());
     for (_, deadline, held) in leases.iter().rev() {
@@ -123,7 +123,7 @@ pub(crate) fn stored_lease_ms(level: FeatureLevel, lease_ms: u64) -> u64 {
 impl Queue {
     /// Adds an expired lease to its consumer's record, and returns why the delivery failed. The caller must pass each
     /// consumer's leases in deadline order.
-    pub fn record_expired_lease(&self, state: &mut State<'_>, lease: &LostLease) -> Result<FailureKind, TableError> {
+    pub fn record_expired_lease(&self, state: &mut State<'_>, lease: &ExpiredLease) -> Result<FailureKind, TableError> {
         if state.level < FeatureLevel(2) {
             return Ok(FailureKind::LeaseEnded);
         }
@@ -133,11 +133,11 @@ impl Queue {
         let is_close_to_earlier = record.losses.add(end);
         let is_shared = is_close_to_earlier || lease.is_close_to_later;
         let kind = match lease.held.loss_mark() {
-            LossMark::Lost => FailureKind::ConsumerLost,
-            LossMark::SharedLoss => FailureKind::SharedLoss,
-            LossMark::Unmarked if record.suspect == Some(lease.item) => FailureKind::ConsumerLost,
-            LossMark::Unmarked if is_shared => FailureKind::SharedLoss,
-            LossMark::Unmarked => FailureKind::LeaseEnded,
+            DisconnectMark::Lost => FailureKind::ConsumerLost,
+            DisconnectMark::SharedLoss => FailureKind::SharedLoss,
+            DisconnectMark::Unmarked if record.suspect == Some(lease.item) => FailureKind::ConsumerLost,
+            DisconnectMark::Unmarked if is_shared => FailureKind::SharedLoss,
+            DisconnectMark::Unmarked => FailureKind::LeaseEnded,
         };
         self.set_consumer(state, consumer, &record);
         Ok(kind)

@@ -108,7 +108,7 @@ fn move_to_queue(
         if bytes > MAX_MOVED_BYTES && result.moved > 0 {
             break;
         }
-        let mut target = open_target(state, source.room, to)?;
+        let mut target = open_destination_queue(state, source.room, to)?;
         if !target.drop_items_to_make_space(state, 1, item.item.len() as u64, &mut drops)? {
             return Err(Refusal::QueueFull.into());
         }
@@ -126,11 +126,11 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
             break;
         }
         let item = reader.read_ready_item(state, source, &ready_item)?;
-        looks.spend_item(item.item.len());
+        looks.charge_one_item(item.item.len());
         let origin = item.dead.as_ref().map(|dead| dead.queue.clone());
         let Some(origin) = origin.filter(|origin| *origin != source.header.name) else { continue };
         let size = item.item.len();
-        let target = match open_target(state, source.room, &origin) {
+        let target = match open_destination_queue(state, source.room, &origin) {
             Ok(target) if target.has_space_for(1, size as u64) => Ok(target),
             Ok(_) => Err(Refusal::QueueFull),
             Err(ApplyError::Refused(refusal)) => Err(refusal),
@@ -151,8 +151,8 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
 
 /// Opens the destination queue of a move. Creates the queue if it is missing: a dead letter's original queue may have
 /// been deleted, for example.
-fn open_target(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
-    let target = Queue::find_or_begin(state, room, name)?;
+fn open_destination_queue(state: &mut State<'_>, room: RoomUid, name: &QueueName) -> Result<Queue, ApplyError> {
+    let target = Queue::find_or_prepare_new(state, room, name)?;
     match target.header.settings.state {
         QueueState::Closed => Err(Refusal::QueueClosed.into()),
         QueueState::Active | QueueState::Paused => Ok(target),

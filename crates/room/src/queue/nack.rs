@@ -4,7 +4,7 @@ use conclave_types::{DeliveryId, QueueName, Revision, RoomUid, Timestamp};
 
 use super::ack::{CheckedDeliveries, check_deliveries};
 use super::delivery_history::MAX_FAILURES;
-use super::{DeadReason, DeliveryHistory, Failure, FailureKind, InFlight, Queue};
+use super::{DeadLetterReason, DeliveryHistory, Failure, FailureKind, InFlightRecord, Queue};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
@@ -49,7 +49,7 @@ impl Apply for NackDeliveries {
         for (item, held) in current {
             let in_flight = queue.end_lease(state, item, held)?;
             if self.release {
-                queue.release_item(state, item, in_flight, self.delay_ms.unwrap_or_default())?;
+                queue.requeue_unprocessed_item(state, item, in_flight, self.delay_ms.unwrap_or_default())?;
                 continue;
             }
             let failed = FailedDelivery { kind, reason: self.reason.clone(), delay_ms: self.delay_ms };
@@ -73,18 +73,20 @@ impl Queue {
         &mut self,
         state: &mut State<'_>,
         number: u64,
-        in_flight: InFlight,
+        in_flight: InFlightRecord,
         failed: FailedDelivery,
         revision: Revision,
     ) -> Result<(), TableError> {
         let clock = state.clock();
-        let InFlight { consumer, has_options, mut history, .. } = in_flight;
+        let InFlightRecord { consumer, has_options, mut history, .. } = in_flight;
         let FailedDelivery { kind, reason, delay_ms } = failed;
         let kind = match kind {
             // When a consumer crashes while holding several items, the crash normally does not count towards any item's
             // attempt limit. But count the crash if the item's history already holds `MAX_FAILURES` crashes of this
             // kind. Without this rule, an item that is always delivered with other items could be retried forever.
-            FailureKind::SharedLoss if history.shared_losses() >= MAX_FAILURES => FailureKind::ConsumerLost,
+            FailureKind::SharedLoss if history.count_crashes_with_several_items() >= MAX_FAILURES => {
+                FailureKind::ConsumerLost
+            }
             kind => kind,
         };
         history.add(Failure { attempt: history.attempts, consumer, time: clock, kind, reason });
@@ -103,13 +105,13 @@ impl Queue {
                 state.endings.expiries += 1;
                 return self.remove(state, number, &item);
             }
-            if may_dead_letter && let Some(dead_letters) = self.dead_letters(state, &item)? {
+            if may_dead_letter && let Some(dead_letters) = self.dead_letter_queue_for(state, &item)? {
                 let reason = match kind {
-                    FailureKind::Rejected => DeadReason::Rejected,
+                    FailureKind::Rejected => DeadLetterReason::Rejected,
                     FailureKind::LeaseEnded
                     | FailureKind::Nacked
                     | FailureKind::ConsumerLost
-                    | FailureKind::SharedLoss => DeadReason::TooManyAttempts,
+                    | FailureKind::SharedLoss => DeadLetterReason::TooManyAttempts,
                 };
                 return self.dead_letter(state, number, item, history, reason, dead_letters, revision);
             }
@@ -126,14 +128,14 @@ impl Queue {
 
     /// Requeues an item that its consumer did not try to process. The delivery does not count as an attempt and never
     /// dead-letters the item.
-    fn release_item(
+    fn requeue_unprocessed_item(
         &mut self,
         state: &mut State<'_>,
         number: u64,
-        in_flight: InFlight,
+        in_flight: InFlightRecord,
         wait_ms: u64,
     ) -> Result<(), TableError> {
-        let InFlight { has_options, mut history, .. } = in_flight;
+        let InFlightRecord { has_options, mut history, .. } = in_flight;
         history.released = history.released.saturating_add(1);
         self.header.totals.failed += 1;
         let mut priority = 0;
@@ -158,7 +160,7 @@ impl Queue {
         history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         match wait_ms {
-            0 if history.is_suspect() => self.add_suspect(state, number, priority, history),
+            0 if history.is_suspect() => self.add_crash_suspect(state, number, priority, history),
             0 => self.make_ready(state, number, priority, history),
             wait => self.delay(state, number, Timestamp(state.clock().0.saturating_add(wait)), history),
         }

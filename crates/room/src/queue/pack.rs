@@ -14,13 +14,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, Timestamp};
 
-use super::item::{LossMark, read_receiver, write_receiver};
-use super::{DeliveryHistory, InFlight, Item};
+use super::item::{DisconnectMark, read_receiver_and_lease_fields, write_receiver_and_lease_fields};
+use super::{DeliveryHistory, InFlightRecord, Item};
 use crate::codec::{Reader, Record, Writer};
 use crate::{Receiver, TableError};
 
 /// Maximum number of items in a pack. Equals the maximum number of items per receive call, and the number of bits in
-/// [`IndexSet`].
+/// [`PackItemSet`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
 /// Attempt number of every leased item in a pack. An item moves out of its pack when its first delivery fails, so a
 /// pack never holds an item on a later attempt.
@@ -32,15 +32,15 @@ const MAX_PACK_BYTES: usize = 32 << 10;
 /// Set of items within one pack (a batch of items stored together). Bit `n` is set if the set contains the item at
 /// index `n`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct IndexSet(u128);
+pub(crate) struct PackItemSet(u128);
 
-impl IndexSet {
-    pub fn first(count: u32) -> IndexSet {
-        IndexSet(u128::MAX.checked_shr(128 - count).unwrap_or_default())
+impl PackItemSet {
+    pub fn first(count: u32) -> PackItemSet {
+        PackItemSet(u128::MAX.checked_shr(128 - count).unwrap_or_default())
     }
 
-    pub fn one(place: u32) -> IndexSet {
-        IndexSet(1 << place)
+    pub fn one(place: u32) -> PackItemSet {
+        PackItemSet(1 << place)
     }
 
     pub fn has(self, place: u32) -> bool {
@@ -55,20 +55,20 @@ impl IndexSet {
         self.0.count_ones()
     }
 
-    pub fn with(self, others: IndexSet) -> IndexSet {
-        IndexSet(self.0 | others.0)
+    pub fn with(self, others: PackItemSet) -> PackItemSet {
+        PackItemSet(self.0 | others.0)
     }
 
-    pub fn without(self, others: IndexSet) -> IndexSet {
-        IndexSet(self.0 & !others.0)
+    pub fn without(self, others: PackItemSet) -> PackItemSet {
+        PackItemSet(self.0 & !others.0)
     }
 
     /// Returns the intersection of the two sets.
-    pub fn among(self, others: IndexSet) -> IndexSet {
-        IndexSet(self.0 & others.0)
+    pub fn among(self, others: PackItemSet) -> PackItemSet {
+        PackItemSet(self.0 & others.0)
     }
 
-    pub fn is_superset_of(self, others: IndexSet) -> bool {
+    pub fn is_superset_of(self, others: PackItemSet) -> bool {
         others.without(self).is_empty()
     }
 
@@ -101,14 +101,14 @@ impl IndexSet {
         });
     }
 
-    fn read(reader: &mut Reader) -> Result<IndexSet, TableError> {
-        let mut places = IndexSet::default();
+    fn read(reader: &mut Reader) -> Result<PackItemSet, TableError> {
+        let mut places = PackItemSet::default();
         for _ in 0..reader.u8()? {
             let (first, count) = (u32::from(reader.u8()?), u32::from(reader.u8()?));
             if first + count > MAX_PACK_ITEMS as u32 {
                 return Err(reader.damaged("a place behind the last"));
             }
-            places = places.with(IndexSet(IndexSet::first(count).0 << first));
+            places = places.with(PackItemSet(PackItemSet::first(count).0 << first));
         }
         Ok(places)
     }
@@ -120,7 +120,7 @@ pub(crate) struct Pack {
     /// Bytes of each item as it was sent.
     pub sizes: Arc<[u32]>,
     /// Items that wait for their first delivery.
-    pub fresh: IndexSet,
+    pub fresh: PackItemSet,
     /// Leases on items of the pack. Each lease has at least one item, and no item is in two leases.
     pub leases: Vec<PackLease>,
 }
@@ -129,14 +129,14 @@ pub(crate) struct Pack {
 /// to the items' first delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PackLease {
-    pub places: IndexSet,
+    pub places: PackItemSet,
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
     /// Duration of the lease, as set by the receive call or the last extension. Always 0 at feature level 1.
     pub lease_ms: u64,
     pub consumer: Arc<str>,
     pub receiver: Receiver,
-    pub loss_mark: LossMark,
+    pub loss_mark: DisconnectMark,
 }
 
 impl PackLease {
@@ -145,8 +145,8 @@ impl PackLease {
     }
 
     /// Converts the lease to the in-flight record of one individually stored item.
-    pub fn in_flight(&self, bytes: u32) -> InFlight {
-        InFlight {
+    pub fn in_flight(&self, bytes: u32) -> InFlightRecord {
+        InFlightRecord {
             deadline: self.deadline,
             lease_ms: self.lease_ms,
             consumer: self.consumer.to_string(),
@@ -174,25 +174,25 @@ impl Pack {
         (place < self.sizes.len() as u64).then_some(place as u32)
     }
 
-    pub fn bytes_of(&self, places: IndexSet) -> u64 {
-        if places == IndexSet::first(self.items()) {
+    pub fn total_size_of_items(&self, places: PackItemSet) -> u64 {
+        if places == PackItemSet::first(self.items()) {
             return self.sizes.iter().copied().map(u64::from).sum();
         }
         places.iter().map(|place| u64::from(self.sizes[place as usize])).sum()
     }
 
     /// Returns the index of the lease that covers an item.
-    pub fn lease_of(&self, place: u32) -> Option<usize> {
+    pub fn index_of_lease_holding_item(&self, place: u32) -> Option<usize> {
         self.leases.iter().position(|lease| lease.places.has(place))
     }
 
     /// Returns the set of leased items.
-    pub fn leased(&self) -> IndexSet {
-        self.leases.iter().fold(IndexSet::default(), |places, lease| places.with(lease.places))
+    pub fn leased(&self) -> PackItemSet {
+        self.leases.iter().fold(PackItemSet::default(), |places, lease| places.with(lease.places))
     }
 
     /// Removes items from a lease, and drops the lease if no item is left.
-    pub fn release(&mut self, lease: usize, places: IndexSet) {
+    pub fn release(&mut self, lease: usize, places: PackItemSet) {
         let of_lease = &mut self.leases[lease].places;
         debug_assert!(of_lease.is_superset_of(places));
         *of_lease = of_lease.without(places);
@@ -233,7 +233,7 @@ impl Record for Pack {
             lease.places.write(writer);
             writer.time(lease.deadline);
             writer.bytes(lease.consumer.as_bytes());
-            write_receiver(&lease.receiver, lease.loss_mark, lease.lease_ms, writer);
+            write_receiver_and_lease_fields(&lease.receiver, lease.loss_mark, lease.lease_ms, writer);
         }
     }
 
@@ -250,19 +250,19 @@ impl Record for Pack {
         if sizes.len() != items || !(1..=MAX_PACK_ITEMS as usize).contains(&items) {
             return Err(reader.damaged("number of items"));
         }
-        let fresh = IndexSet::read(reader)?;
+        let fresh = PackItemSet::read(reader)?;
         let (mut leases, mut seen) = (Vec::new(), fresh);
         while !reader.is_at_end() {
-            let places = IndexSet::read(reader)?;
+            let places = PackItemSet::read(reader)?;
             if places.is_empty() || !seen.among(places).is_empty() {
                 return Err(reader.damaged("an item is in two places"));
             }
             seen = seen.with(places);
             let (deadline, consumer) = (reader.time()?, reader.text()?.into());
-            let (receiver, loss_mark, lease_ms) = read_receiver(reader)?;
+            let (receiver, loss_mark, lease_ms) = read_receiver_and_lease_fields(reader)?;
             leases.push(PackLease { places, deadline, lease_ms, consumer, receiver, loss_mark });
         }
-        if !IndexSet::first(items as u32).is_superset_of(seen) {
+        if !PackItemSet::first(items as u32).is_superset_of(seen) {
             return Err(reader.damaged("a place behind the last"));
         }
         Ok(Pack { sizes: sizes.into(), fresh, leases })
@@ -298,7 +298,7 @@ impl Bodies {
 impl Record for Bodies {
     const NAME: &'static str = "bodies of items";
 
-    /// Writes the same encoding that [`OpenPack`] builds item by item.
+    /// Writes the same encoding that [`PackBuilder`] builds item by item.
     fn write(&self, writer: &mut Writer) {
         write_sender_and_send_time(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
@@ -332,7 +332,7 @@ fn write_item_revision_and_body(before: Revision, revision: Revision, item: &[u8
 
 /// A record of several items (a pack) that is still being filled in memory. The items come from one command or from
 /// consecutive sends. Each item's body is encoded when the item is added.
-pub(crate) struct OpenPack {
+pub(crate) struct PackBuilder {
     pub first: u64,
     sender: ParticipantName,
     send_time: Timestamp,
@@ -342,14 +342,14 @@ pub(crate) struct OpenPack {
     bodies: Writer,
 }
 
-impl OpenPack {
-    pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> OpenPack {
+impl PackBuilder {
+    pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> PackBuilder {
         // Start with a small buffer. Most packs hold a few dozen items, but a pack with a single item should not waste
         // memory.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
         write_sender_and_send_time(sender, send_time, &mut bodies);
-        OpenPack { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
+        PackBuilder { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
     }
 
     /// True if the item can be appended to this pack. The item must have the next number, the same sender and the same
@@ -370,7 +370,7 @@ impl OpenPack {
 
     /// Returns the two records to store: the pack state, with all items undelivered, and the encoded bodies.
     pub fn close(self) -> (Pack, Bytes) {
-        let fresh = IndexSet::first(self.sizes.len() as u32);
+        let fresh = PackItemSet::first(self.sizes.len() as u32);
         (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())
     }
 }
@@ -381,13 +381,13 @@ mod tests {
 
     use super::*;
 
-    fn places(of: &[u32]) -> IndexSet {
-        of.iter().fold(IndexSet::default(), |places, place| places.with(IndexSet::one(*place)))
+    fn places(of: &[u32]) -> PackItemSet {
+        of.iter().fold(PackItemSet::default(), |places, place| places.with(PackItemSet::one(*place)))
     }
 
     #[test]
     fn pack_encoding_is_stable() {
-        let mut open = OpenPack::new(7, &"ann".parse().unwrap(), Timestamp(5));
+        let mut open = PackBuilder::new(7, &"ann".parse().unwrap(), Timestamp(5));
         open.add(Revision(300), b"one");
         open.add(Revision(301), b"two");
         open.add(Revision(301), b"three");
@@ -399,7 +399,7 @@ mod tests {
 
         assert_eq!(&pack.encode()[..], [1, 3, 2, 3, 1, 5, 1, 0, 3]);
         pack.fresh = places(&[2]);
-        let (receiver, loss_mark) = (Receiver::Unnamed, LossMark::Unmarked);
+        let (receiver, loss_mark) = (Receiver::Unnamed, DisconnectMark::Unmarked);
         pack.lease(PackLease {
             places: places(&[0]),
             deadline: Timestamp(9),
@@ -421,17 +421,17 @@ mod tests {
             let set = places(&ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.iter().collect::<Vec<_>>(), ones.iter().copied().collect::<Vec<_>>());
             prop_assert_eq!(set.count() as usize, ones.len());
-            prop_assert_eq!(IndexSet::first(count).iter().collect::<Vec<_>>(), (0..count).collect::<Vec<_>>());
+            prop_assert_eq!(PackItemSet::first(count).iter().collect::<Vec<_>>(), (0..count).collect::<Vec<_>>());
             let mut writer = Writer::default();
             set.write(&mut writer);
-            prop_assert_eq!(IndexSet::read(&mut Reader::inner(writer.finish(), "places")), Ok(set));
+            prop_assert_eq!(PackItemSet::read(&mut Reader::inner(writer.finish(), "places")), Ok(set));
         }
 
         #[test]
         fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
             let bytes = Bytes::from(bytes);
             if let Ok(pack) = Pack::decode(bytes.clone()) {
-                let _ = (pack.bytes_of(pack.fresh), pack.leased());
+                let _ = (pack.total_size_of_items(pack.fresh), pack.leased());
             }
             let _ = Bodies::decode(bytes);
         }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_types::{ParticipantName, Revision, RoomUid};
 
-use super::pack::{Bodies, IndexSet, MAX_PACK_ITEMS, OpenPack, Pack, PackLease};
+use super::pack::{Bodies, MAX_PACK_ITEMS, Pack, PackBuilder, PackItemSet, PackLease};
 use super::place::{PositionInPack, ReadyItem};
-use super::{DeliveryHistory, InFlight, Item, Queue, QueueHeader};
+use super::{DeliveryHistory, InFlightRecord, Item, Queue, QueueHeader};
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueNumber};
 use crate::state::{State, load};
@@ -29,7 +29,7 @@ impl Packed {
     }
 
     pub fn lease(&self) -> Option<&PackLease> {
-        self.pack.lease_of(self.place).map(|lease| &self.pack.leases[lease])
+        self.pack.index_of_lease_holding_item(self.place).map(|lease| &self.pack.leases[lease])
     }
 }
 
@@ -41,7 +41,7 @@ impl Queue {
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
             self.write_pending_pack(state);
         }
-        let open = self.open.get_or_insert_with(|| OpenPack::new(number, sender, clock));
+        let open = self.open.get_or_insert_with(|| PackBuilder::new(number, sender, clock));
         open.add(revision, item);
         let fresh = &mut self.header.fresh;
         fresh.from = if fresh.count == 0 { open.first } else { fresh.from };
@@ -100,11 +100,11 @@ impl Queue {
         items: impl Iterator<Item = PositionInPack>,
         lease: Option<&PackLease>,
     ) -> Result<(), TableError> {
-        let mut packs: Vec<(u64, IndexSet)> = Vec::new();
+        let mut packs: Vec<(u64, PackItemSet)> = Vec::new();
         for PositionInPack { first, place, .. } in items {
             match packs.last_mut().filter(|(last, _)| *last == first) {
-                Some((_, places)) => *places = places.with(IndexSet::one(place)),
-                None => packs.push((first, IndexSet::one(place))),
+                Some((_, places)) => *places = places.with(PackItemSet::one(place)),
+                None => packs.push((first, PackItemSet::one(place))),
             }
         }
         for (first, places) in packs {
@@ -121,7 +121,7 @@ impl Queue {
         &mut self,
         state: &mut State<'_>,
         first: u64,
-        places: IndexSet,
+        places: PackItemSet,
         lease: Option<&PackLease>,
     ) -> Result<u64, TableError> {
         let mut pack = self.load_pack_starting_at(state, first)?;
@@ -129,11 +129,11 @@ impl Queue {
             return Err(damaged(Pack::NAME, "an item that was delivered waits for its first delivery"));
         }
         pack.fresh = pack.fresh.without(places);
-        self.header.remove_undelivered(places.count().into())?;
+        self.header.decrease_undelivered_count(places.count().into())?;
         let next = if pack.fresh.is_empty() { first + u64::from(pack.items()) } else { first };
         match lease {
             Some(lease) => pack.lease(PackLease { places, ..lease.clone() }),
-            None => self.header.remove_bytes(pack.bytes_of(places))?,
+            None => self.header.subtract_item_bytes(pack.total_size_of_items(places))?,
         }
         self.store_pack(state, first, pack);
         Ok(next)
@@ -144,13 +144,15 @@ impl Queue {
         &mut self,
         state: &mut State<'_>,
         first: u64,
-        places: IndexSet,
+        places: PackItemSet,
     ) -> Result<(), TableError> {
         let mut pack = self.load_pack_starting_at(state, first)?;
-        self.header.remove_bytes(pack.bytes_of(places))?;
+        self.header.subtract_item_bytes(pack.total_size_of_items(places))?;
         let mut left = places;
         while let Some(place) = left.iter().next() {
-            let lease = pack.lease_of(place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
+            let lease = pack
+                .index_of_lease_holding_item(place)
+                .ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
             let of_lease = left.among(pack.leases[lease].places);
             pack.release(lease, of_lease);
             left = left.without(of_lease);
@@ -167,8 +169,10 @@ impl Queue {
         packed: &Packed,
         change: impl FnOnce(PackLease) -> PackLease,
     ) -> Result<(), TableError> {
-        let (mut pack, places) = (self.load_pack_starting_at(state, packed.first)?, IndexSet::one(packed.place));
-        let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
+        let (mut pack, places) = (self.load_pack_starting_at(state, packed.first)?, PackItemSet::one(packed.place));
+        let lease = pack
+            .index_of_lease_holding_item(packed.place)
+            .ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let changed = change(PackLease { places, ..pack.leases[lease].clone() });
         pack.release(lease, places);
         pack.lease(changed);
@@ -182,11 +186,13 @@ impl Queue {
         &mut self,
         state: &mut State<'_>,
         packed: &Packed,
-    ) -> Result<InFlight, TableError> {
+    ) -> Result<InFlightRecord, TableError> {
         let mut pack = self.load_pack_starting_at(state, packed.first)?;
-        let lease = pack.lease_of(packed.place).ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
+        let lease = pack
+            .index_of_lease_holding_item(packed.place)
+            .ok_or_else(|| damaged(Pack::NAME, "an item is under no lease"))?;
         let in_flight = pack.leases[lease].in_flight(pack.sizes[packed.place as usize]);
-        pack.release(lease, IndexSet::one(packed.place));
+        pack.release(lease, PackItemSet::one(packed.place));
         self.write_item_to_own_record(state, packed)?;
         self.store_pack(state, packed.first, pack);
         Ok(in_flight)
@@ -204,7 +210,7 @@ impl Queue {
             return Ok(());
         };
         self.write_item_to_own_record(state, &packed)?;
-        self.lease_or_delete_items_of_pack(state, packed.first, IndexSet::one(packed.place), None)?;
+        self.lease_or_delete_items_of_pack(state, packed.first, PackItemSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
         // Restore the `wakes` flag after `make_ready`. The item was already ready, so consumers need no wake-up.
         let wakes = self.wakes;
@@ -214,7 +220,7 @@ impl Queue {
     }
 
     fn write_item_to_own_record(&self, state: &mut State<'_>, packed: &Packed) -> Result<(), TableError> {
-        let item = body_of(&self.bodies(state, packed.first)?, packed.place)?;
+        let item = item_at_pack_index(&self.bodies(state, packed.first)?, packed.place)?;
         let number = packed.first + u64::from(packed.place);
         state.overlay.put(state.keys.item(self.room, self.number, number), item.encode());
         Ok(())
@@ -264,11 +270,11 @@ impl ItemReader {
             Some((of, bodies)) if of == first => bodies,
             _ => queue.bodies(state, first)?,
         };
-        body_of(&self.last.insert((first, bodies)).1, place)
+        item_at_pack_index(&self.last.insert((first, bodies)).1, place)
     }
 }
 
-fn body_of(bodies: &Bodies, place: u32) -> Result<Item, TableError> {
+fn item_at_pack_index(bodies: &Bodies, place: u32) -> Result<Item, TableError> {
     bodies.item(place).ok_or_else(|| damaged(Bodies::NAME, "there are fewer than items"))
 }
 
@@ -279,17 +285,17 @@ pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
     (room, queue): (RoomUid, QueueNumber),
     first: u64,
 ) -> impl Iterator<Item = Result<(u64, Pack), TableError>> + use<'r, R> {
-    let range = Keys::range_to_end_of_index(keys.pack(room, queue, first));
+    let range = Keys::key_range_from_item_onwards(keys.pack(room, queue, first));
     reads.scan(&range.start, &range.end).map(|pair: Result<(Bytes, Bytes), TableError>| {
         let (key, value) = pair?;
-        Ok((Keys::parse_item(&key)?, Pack::decode(value)?))
+        Ok((Keys::parse_trailing_number(&key)?, Pack::decode(value)?))
     })
 }
 
 /// Returns the packs (batches of items stored together) that may contain leased items. Includes only packs whose first
 /// item number is in `firsts`. Items are delivered in order, so the scan stops after the first pack that still has a
 /// never-delivered item.
-pub(crate) fn leased_packs<'r, R: TableReads + ?Sized>(
+pub(crate) fn packs_that_may_have_leases<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
     id: (RoomUid, QueueNumber),

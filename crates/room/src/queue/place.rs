@@ -10,7 +10,7 @@ use conclave_types::Timestamp;
 
 use super::ack::Held;
 use super::item::{DelayedUntil, ItemGroup};
-use super::{DeliveryHistory, InFlight, Item, Queue};
+use super::{DeliveryHistory, InFlightRecord, Item, Queue};
 use crate::advance::Budget;
 use crate::codec::{Record, damaged};
 use crate::keys::{Keys, QueueTimer};
@@ -103,7 +103,7 @@ impl Queue {
         history: &DeliveryHistory,
     ) -> Result<(), TableError> {
         state.overlay.put(state.keys.delayed(self.room, self.number, due, number), history.encode());
-        state.overlay.put(state.keys.delayed_until(self.room, self.number, number), DelayedUntil(due).encode());
+        state.overlay.put(state.keys.item_delay_end_key(self.room, self.number, number), DelayedUntil(due).encode());
         self.header.delayed += 1;
         self.watch(state, QueueTimer::Delayed, due);
         Ok(())
@@ -116,21 +116,21 @@ impl Queue {
         let ready = state.keys.ready(room, queue, item.priority, number);
         if let Some(history) = load::<DeliveryHistory>(&state.overlay, &ready)? {
             state.overlay.delete(ready);
-            self.header.remove_ready(item.priority)?;
+            self.header.decrease_ready_count(item.priority)?;
             return Ok(Left::Waiting(history));
         }
         if state.overlay.get(&state.keys.in_flight(room, queue, number))?.is_some() {
             return Ok(Left::InFlight);
         }
-        let until = state.keys.delayed_until(room, queue, number);
+        let until = state.keys.item_delay_end_key(room, queue, number);
         if let Some(DelayedUntil(due)) = load(&state.overlay, &until)? {
             let delayed = state.keys.delayed(room, queue, due, number);
             let history = load(&state.overlay, &delayed)?
                 .ok_or_else(|| damaged(DeliveryHistory::NAME, "missing where it waits"))?;
             state.overlay.delete(delayed);
             state.overlay.delete(until);
-            self.header.remove_delayed()?;
-            self.remove_suspect(number);
+            self.header.decrease_delayed_count()?;
+            self.remove_crash_suspect(number);
             return Ok(Left::Waiting(history));
         }
         let group = item.group.as_ref().ok_or_else(|| damaged(Item::NAME, "it stands nowhere"))?;
@@ -139,7 +139,7 @@ impl Queue {
             return Err(damaged(Item::NAME, "it stands nowhere"));
         }
         state.overlay.delete(grouped);
-        self.header.remove_grouped()?;
+        self.header.decrease_grouped_count()?;
         Ok(Left::Waiting(DeliveryHistory::default()))
     }
 
@@ -147,7 +147,7 @@ impl Queue {
     /// waiting in a group). If the item was first in its group, the next item of the group becomes ready.
     pub fn remove(&mut self, state: &mut State<'_>, number: u64, item: &Item) -> Result<(), TableError> {
         state.overlay.delete(state.keys.item(self.room, self.number, number));
-        self.header.remove_bytes(item.item.len() as u64)?;
+        self.header.subtract_item_bytes(item.item.len() as u64)?;
         if let Some(expires) = item.expires {
             state.overlay.delete(state.keys.expiry(self.room, self.number, expires, number));
         }
@@ -170,15 +170,15 @@ impl Queue {
         }
         // Start the scan just after the group's current first item. All earlier items of the group are deleted, and
         // starting here skips their tombstones.
-        let waiting = Keys::range_to_end_of_index(state.keys.grouped(self.room, self.number, group, number + 1));
+        let waiting = Keys::key_range_from_item_onwards(state.keys.grouped(self.room, self.number, group, number + 1));
         let next = state.overlay.scan(&waiting.start, &waiting.end).next().transpose()?;
         let Some((waiting, _)) = next else {
             state.overlay.delete(key);
             return Ok(());
         };
-        let head = Keys::parse_item(&waiting)?;
+        let head = Keys::parse_trailing_number(&waiting)?;
         state.overlay.delete(waiting.into());
-        self.header.remove_grouped()?;
+        self.header.decrease_grouped_count()?;
         state.overlay.put(key, ItemGroup { head }.encode());
         let priority = self.item(state, head)?.priority;
         self.make_ready(state, head, priority, &DeliveryHistory::default())
@@ -199,11 +199,12 @@ impl Queue {
         let mut ready = Vec::new();
         for (priority, level) in self.header.priorities_with_ready_items() {
             let wanted = (most - ready.len()).min(usize::try_from(level.count).unwrap_or(usize::MAX));
-            let range = Keys::range_to_end_of_index(state.keys.ready(self.room, self.number, priority, level.from));
+            let range =
+                Keys::key_range_from_item_onwards(state.keys.ready(self.room, self.number, priority, level.from));
             let before = ready.len();
             for pair in state.overlay.scan(&range.start, &range.end).take(wanted) {
                 let (key, value) = pair?;
-                let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
+                let (number, history) = (Keys::parse_trailing_number(&key)?, DeliveryHistory::decode(value)?);
                 ready.push(ReadyItem { priority, number, history, pack: None });
             }
             if ready.len() - before < wanted {
@@ -223,7 +224,7 @@ impl Queue {
     /// item of its priority in the index.
     pub fn remove_from_ready_index(&mut self, state: &mut State<'_>, ready_item: &ReadyItem) -> Result<(), TableError> {
         state.overlay.delete(state.keys.ready(self.room, self.number, ready_item.priority, ready_item.number));
-        self.header.remove_ready(ready_item.priority)?;
+        self.header.decrease_ready_count(ready_item.priority)?;
         self.header.level(ready_item.priority)?.from = ready_item.number + 1;
         Ok(())
     }
@@ -246,7 +247,7 @@ impl Queue {
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, ready_item.number)?;
-                    budget.spend_item(item.item.len());
+                    budget.charge_one_item(item.item.len());
                     self.remove_from_ready_index(state, ready_item)?;
                     self.remove(state, ready_item.number, &item)?;
                 }
@@ -263,7 +264,7 @@ impl Queue {
 
     /// Moves `leased_from`, where scans for leased items start, past an item whose lease has ended. Does nothing unless
     /// `leased_from` points at that item.
-    pub fn advance_lowest_leased_item(&mut self, number: u64) {
+    pub fn advance_lease_scan_start(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;
         }
@@ -271,7 +272,7 @@ impl Queue {
 
     /// Ends an item's lease. If the item shares a record (a pack) with other items, moves the item into its own record.
     /// The caller must requeue, dead-letter or delete the item.
-    pub fn end_lease(&mut self, state: &mut State<'_>, number: u64, held: Held) -> Result<InFlight, TableError> {
+    pub fn end_lease(&mut self, state: &mut State<'_>, number: u64, held: Held) -> Result<InFlightRecord, TableError> {
         let in_flight = match held {
             Held::Alone(in_flight) => {
                 state.set_in_flight(self.room, self.number, number, None);
@@ -279,7 +280,7 @@ impl Queue {
             }
             Held::Packed(packed) => self.move_leased_item_to_own_record(state, &packed)?,
         };
-        self.advance_lowest_leased_item(number);
+        self.advance_lease_scan_start(number);
         self.remove_consumer_leases(state, &in_flight.consumer, &[number])?;
         Ok(in_flight)
     }
@@ -287,17 +288,18 @@ impl Queue {
 
 impl Queue {
     /// Finds the lowest priority that has ready items, and returns the oldest ready item of that priority.
-    pub fn oldest_of_lowest_priority(&self, state: &State<'_>) -> Result<Option<ReadyItem>, TableError> {
+    pub fn oldest_ready_item_of_lowest_priority(&self, state: &State<'_>) -> Result<Option<ReadyItem>, TableError> {
         let mut oldest = self.undelivered_items(state, 1, usize::MAX)?.pop();
         if let Some((priority, level)) = self.header.priorities_with_ready_items().next_back()
             && (priority == 0 || oldest.is_none())
         {
-            let range = Keys::range_to_end_of_index(state.keys.ready(self.room, self.number, priority, level.from));
+            let range =
+                Keys::key_range_from_item_onwards(state.keys.ready(self.room, self.number, priority, level.from));
             let Some(pair) = state.overlay.scan(&range.start, &range.end).next() else {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             };
             let (key, value) = pair?;
-            let (number, history) = (Keys::parse_item(&key)?, DeliveryHistory::decode(value)?);
+            let (number, history) = (Keys::parse_trailing_number(&key)?, DeliveryHistory::decode(value)?);
             if oldest.as_ref().is_none_or(|fresh| number < fresh.number) {
                 oldest = Some(ReadyItem { priority, number, history, pack: None });
             }

@@ -37,7 +37,7 @@ impl Apply for PurgeItems {
                 break;
             }
             let item = queue.item(state, number)?;
-            budget.spend_item(item.item.len());
+            budget.charge_one_item(item.item.len());
             if let Left::Waiting(_) = queue.leave(state, number, &item)? {
                 queue.remove(state, number, &item)?;
                 purged += 1;
@@ -46,7 +46,7 @@ impl Apply for PurgeItems {
         }
         if purged == 0 {
             let ready = queue.ready_items(state, budget.left(), MAX_TOUCHED_BYTES)?;
-            let sent = send_times(state, &queue, &ready)?;
+            let sent = send_times_of_items_to_purge(state, &queue, &ready)?;
             let discarded = queue.discard(state, &ready, &mut budget)?;
             purged = discarded as u64;
             for (send_time, number) in sent.into_iter().take(discarded) {
@@ -72,7 +72,11 @@ impl Apply for PurgeItems {
 /// Returns the send time and number of each item that [`Queue::discard`] may delete within its byte budget. The caller
 /// needs the send times to find and delete the items' message ids. Returns an empty list if the queue stores no message
 /// ids.
-fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<Vec<(Timestamp, u64)>, TableError> {
+fn send_times_of_items_to_purge(
+    state: &State<'_>,
+    queue: &Queue,
+    ready: &[ReadyItem],
+) -> Result<Vec<(Timestamp, u64)>, TableError> {
     if state.level < FeatureLevel(2) || queue.header.timers[QueueTimer::Deduplication as usize].is_none() {
         return Ok(Vec::new());
     }
@@ -95,8 +99,8 @@ fn send_times(state: &State<'_>, queue: &Queue, ready: &[ReadyItem]) -> Result<V
 fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),
-        (0, _) => state.keys.all_delayed(queue.room, queue.number),
-        _ => state.keys.all_grouped(queue.room, queue.number),
+        (0, _) => state.keys.delayed_items_key_range(queue.room, queue.number),
+        _ => state.keys.grouped_items_key_range(queue.room, queue.number),
     };
-    state.overlay.scan(&range.start, &range.end).take(most).map(|pair| Keys::parse_item(&pair?.0)).collect()
+    state.overlay.scan(&range.start, &range.end).take(most).map(|pair| Keys::parse_trailing_number(&pair?.0)).collect()
 }

@@ -10,9 +10,9 @@ use conclave_types::{ParticipantName, QueueName, RoomUid};
 use super::ack::Held;
 use super::nack::FailedDelivery;
 use super::pack::PackLease;
-use super::{FailureKind, InFlight, LossMark, Queue};
+use super::{DisconnectMark, FailureKind, InFlightRecord, Queue};
 use crate::advance::Budget;
-use crate::command::StreamEvent;
+use crate::command::ConsumerStreamEvent;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
@@ -28,7 +28,7 @@ pub struct RecordStreamEvent {
     pub queue: QueueName,
     pub consumer: String,
     pub participant: ParticipantName,
-    pub event: StreamEvent,
+    pub event: ConsumerStreamEvent,
 }
 
 impl Apply for RecordStreamEvent {
@@ -44,12 +44,14 @@ impl Apply for RecordStreamEvent {
             return Ok(Outcome::Advanced { more: false });
         }
         let outcome = match self.event {
-            StreamEvent::Started => fail_leases_of_disconnected_client(state, queue, held),
-            StreamEvent::Resumed => set_disconnect_state_of_leases(state, queue, held, |_| LossMark::Unmarked),
-            StreamEvent::Disconnected => {
+            ConsumerStreamEvent::Started => fail_leases_of_disconnected_client(state, queue, held),
+            ConsumerStreamEvent::Resumed => {
+                set_disconnect_state_of_leases(state, queue, held, |_| DisconnectMark::Unmarked)
+            }
+            ConsumerStreamEvent::Disconnected => {
                 let suspect = queue.consumer(state, &self.consumer)?.and_then(|record| record.suspect);
                 let cause = if let [(item, _)] = &held[..] { Some(*item) } else { suspect };
-                let mark = |item| if Some(item) == cause { LossMark::Lost } else { LossMark::SharedLoss };
+                let mark = |item| if Some(item) == cause { DisconnectMark::Lost } else { DisconnectMark::SharedLoss };
                 set_disconnect_state_of_leases(state, queue, held, mark)
             }
         };
@@ -61,13 +63,13 @@ fn set_disconnect_state_of_leases(
     state: &mut State<'_>,
     mut queue: Queue,
     leases: Vec<(u64, Held)>,
-    mark_of: impl Fn(u64) -> LossMark,
+    mark_of: impl Fn(u64) -> DisconnectMark,
 ) -> Result<Outcome, TableError> {
     for (item, held) in leases.into_iter().filter(|(item, held)| held.loss_mark() != mark_of(*item)) {
         let loss_mark = mark_of(item);
         match held {
             Held::Alone(in_flight) => {
-                let marked = InFlight { loss_mark, ..(*in_flight).clone() };
+                let marked = InFlightRecord { loss_mark, ..(*in_flight).clone() };
                 state.set_in_flight(queue.room, queue.number, item, Some(marked.into()));
             }
             Held::Packed(packed) => {
@@ -85,9 +87,9 @@ fn fail_leases_of_disconnected_client(
     leases: Vec<(u64, Held)>,
 ) -> Result<Outcome, TableError> {
     let marked = leases.into_iter().filter_map(|(item, held)| match held.loss_mark() {
-        LossMark::Lost => Some((item, held, FailureKind::ConsumerLost)),
-        LossMark::SharedLoss => Some((item, held, FailureKind::SharedLoss)),
-        LossMark::Unmarked => None,
+        DisconnectMark::Lost => Some((item, held, FailureKind::ConsumerLost)),
+        DisconnectMark::SharedLoss => Some((item, held, FailureKind::SharedLoss)),
+        DisconnectMark::Unmarked => None,
     });
     let mut marked = marked.peekable();
     if marked.peek().is_none() {
@@ -98,7 +100,7 @@ fn fail_leases_of_disconnected_client(
     while budget.left() > 0
         && let Some((item, held, kind)) = marked.next()
     {
-        budget.spend_item(held.bytes());
+        budget.charge_one_item(held.bytes());
         let in_flight = queue.end_lease(state, item, held)?;
         let failed = FailedDelivery { kind, reason: String::new(), delay_ms: None };
         queue.handle_failed_delivery(state, item, in_flight, failed, revision)?;

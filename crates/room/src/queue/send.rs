@@ -79,7 +79,7 @@ impl Apply for SendItems {
 /// command carries the session id and the sequence number of the first frame. Busy senders mostly send one item at a
 /// time, and one merged command is much cheaper to apply than many small commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SendRun {
+pub struct MergedSends {
     pub room: RoomUid,
     pub queue: QueueName,
     pub create: bool,
@@ -87,7 +87,7 @@ pub struct SendRun {
     pub items: Vec<Bytes>,
 }
 
-impl Apply for SendRun {
+impl Apply for MergedSends {
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.queue.as_bytes())
     }
@@ -97,7 +97,7 @@ impl Apply for SendRun {
     }
 
     fn apply(self, _: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        // Never reached: `crate::apply` handles a `SendRun` itself. If none of the merged sends can be refused,
+        // Never reached: `crate::apply` handles a `MergedSends` itself. If none of the merged sends can be refused,
         // `crate::apply` applies all of them at once. If one might be refused, each send is applied separately.
         Err(TableError("a run of sends is more than one transaction".to_owned()).into())
     }
@@ -231,11 +231,11 @@ impl Queue {
             if budget.left() == 0 {
                 return Ok(self.header.ready() > 0 && self.header.bytes + bytes <= most_bytes);
             }
-            match self.oldest_of_lowest_priority(state)? {
+            match self.oldest_ready_item_of_lowest_priority(state)? {
                 Some(ready_item) => {
                     self.discard(state, &[ready_item], budget)?;
                 }
-                None if self.discard_suspect(state, budget)? => {}
+                None if self.discard_lowest_priority_crash_suspect(state, budget)? => {}
                 None => return Ok(false),
             }
             self.header.totals.dropped += 1;

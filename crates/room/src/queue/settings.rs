@@ -78,7 +78,7 @@ impl Default for QueueSettings {
 
 impl QueueSettings {
     /// Returns the maximum number of deliveries that one consumer may hold.
-    pub(crate) fn consumer_limit(&self) -> u32 {
+    pub(crate) fn max_deliveries_per_consumer(&self) -> u32 {
         if self.max_in_flight_per_consumer == 0 { u32::MAX } else { self.max_in_flight_per_consumer }
     }
 

@@ -42,7 +42,7 @@ impl Suspect {
 impl Queue {
     /// Isolates an item that may have crashed its consumer: lists it as a suspect and delays it. The item must not be
     /// ready, delayed or leased already.
-    pub fn add_suspect(
+    pub fn add_crash_suspect(
         &mut self,
         state: &mut State<'_>,
         number: u64,
@@ -61,7 +61,7 @@ impl Queue {
     }
 
     /// Removes an item from the list of suspects. Returns whether it was in the list.
-    pub fn remove_suspect(&mut self, number: u64) -> bool {
+    pub fn remove_crash_suspect(&mut self, number: u64) -> bool {
         let index = self.header.suspects.iter().position(|suspect| suspect.item == number);
         index.map(|index| self.header.suspects.remove(index)).is_some()
     }
@@ -69,7 +69,7 @@ impl Queue {
     /// Returns the next item to deliver among the items suspected of crashing a consumer, and removes that item from
     /// the delayed index. Returns `None` if a ready item has a higher priority. Discards suspected items that have
     /// expired.
-    pub fn take_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
+    pub fn take_next_crash_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.priorities_with_ready_items().next().is_some_and(|(ready, _)| ready > priority) {
                 return Ok(None);
@@ -90,7 +90,11 @@ impl Queue {
 
     /// Among the items suspected of crashing a consumer, discards the oldest of the lowest priority. Returns false if
     /// there is none.
-    pub fn discard_suspect(&mut self, state: &mut State<'_>, budget: &mut Budget) -> Result<bool, TableError> {
+    pub fn discard_lowest_priority_crash_suspect(
+        &mut self,
+        state: &mut State<'_>,
+        budget: &mut Budget,
+    ) -> Result<bool, TableError> {
         let suspects = &self.header.suspects;
         let lowest = suspects.last().map(|last| last.priority);
         let Some(number) = suspects.iter().find(|suspect| Some(suspect.priority) == lowest).map(|oldest| oldest.item)
@@ -98,7 +102,7 @@ impl Queue {
             return Ok(false);
         };
         let item = self.item(state, number)?;
-        budget.spend_item(item.item.len());
+        budget.charge_one_item(item.item.len());
         self.leave(state, number, &item)?;
         self.remove(state, number, &item)?;
         Ok(true)

@@ -8,11 +8,11 @@ use conclave_types::{
 
 use super::named;
 use crate::codec::{Record, damaged};
-use crate::document::changes::{ChangeRecord, DocumentChanges, PathChange};
+use crate::document::changes::{ChangeRecord, PathChange, PathChangeSummary};
 use crate::document::former::{FIRST_IDENTIFYING_CLIENT, FormerDocument};
-use crate::document::{DocumentClock, DocumentHeader};
+use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::keys::Keys;
-use crate::local::{LocalHeader, UpdateRecord};
+use crate::local::{DocumentCompactionState, UpdateRecord};
 use crate::room::RoomLabels;
 use crate::state::load;
 use crate::{ChangeKind, Pairs, TableError, TableReads};
@@ -32,8 +32,8 @@ pub struct DocumentView {
 }
 
 impl DocumentView {
-    fn of(number: DocumentNumber, header: DocumentHeader) -> Self {
-        let DocumentHeader { path, create_time, update_time, create_revision, revision, updates, bytes } = header;
+    fn of(number: DocumentNumber, header: DocumentMetadata) -> Self {
+        let DocumentMetadata { path, create_time, update_time, create_revision, revision, updates, bytes } = header;
         DocumentView { number, path, create_time, update_time, create_revision, revision, updates, bytes }
     }
 }
@@ -81,7 +81,7 @@ pub fn document_by_number(
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<DocumentView>, TableError> {
-    let header: Option<DocumentHeader> = load(reads, &Keys::new(group).document_header(room, number))?;
+    let header: Option<DocumentMetadata> = load(reads, &Keys::new(group).document_header(room, number))?;
     Ok(header.map(|header| DocumentView::of(number, header)))
 }
 
@@ -94,7 +94,7 @@ pub fn list_documents(
     limit: usize,
 ) -> Result<Vec<DocumentView>, TableError> {
     let keys = Keys::new(group);
-    let all = keys.document_directory_all(room);
+    let all = keys.document_directory_key_range(room);
     let from = after.as_ref().map_or(all.start, |path| keys.document_directory(room, path));
     let mut documents = Vec::new();
     for pair in reads.scan(&from, &all.end) {
@@ -113,7 +113,7 @@ pub fn list_documents(
 
 /// Returns the documents that were created, updated or renamed after a revision, ordered by their last change. Scans
 /// all documents of the room.
-pub fn documents_changed(
+pub fn documents_changed_after(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
@@ -124,7 +124,7 @@ pub fn documents_changed(
     let mut changed = Vec::new();
     for pair in reads.scan(&headers.start, &headers.end) {
         let (key, value) = pair?;
-        let header = DocumentHeader::decode(value)?;
+        let header = DocumentMetadata::decode(value)?;
         if header.revision > after {
             changed.push(DocumentView::of(keys.parse_document_number(&key)?, header));
         }
@@ -143,7 +143,7 @@ pub fn document_clocks(
     let range = Keys::new(group).document_clocks(room, number);
     let clocks = reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
-        Ok((Keys::parse_clock(&key)?, DocumentClock::decode(value)?.0))
+        Ok((Keys::parse_yjs_client_id_from_clock_key(&key)?, YjsClientClock::decode(value)?.0))
     });
     clocks.collect()
 }
@@ -156,7 +156,7 @@ pub fn document_clock(
     number: DocumentNumber,
     client: YjsClient,
 ) -> Result<u64, TableError> {
-    let clock: Option<DocumentClock> = load(reads, &Keys::new(group).document_clock(room, number, client))?;
+    let clock: Option<YjsClientClock> = load(reads, &Keys::new(group).document_clock(room, number, client))?;
     Ok(clock.map_or(0, |clock| clock.0))
 }
 
@@ -179,7 +179,7 @@ pub fn is_copy_of_former_document(
             }
         }
     }
-    for pair in former_documents(reads, &keys, room, path)? {
+    for pair in records_of_documents_formerly_at_path(reads, &keys, room, path)? {
         let former = FormerDocument::decode(pair?.1)?;
         if clients().any(|client| former.clients.binary_search(&client).is_ok()) {
             return Ok(true);
@@ -206,12 +206,12 @@ pub fn watched_document_was_replaced(
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
         return Ok(false);
     }
-    if former_documents(reads, &keys, room, path)?.next().transpose()?.is_none() {
+    if records_of_documents_formerly_at_path(reads, &keys, room, path)?.next().transpose()?.is_none() {
         return Ok(false);
     }
     let Some(present) = present.filter(|present| present.create_revision <= up_to) else { return Ok(true) };
-    let remembered_from = up_to.max(document_changes_trimmed_to(reads, group, room)?);
-    let range = keys.document_changes_after(room, remembered_from);
+    let remembered_from = up_to.max(newest_dropped_document_change(reads, group, room)?);
+    let range = keys.path_change_key_range_after(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
         // Find the first creation, rename or deletion at this path after `up_to`. If a document arrived, the path was
@@ -228,7 +228,7 @@ pub fn watched_document_was_replaced(
 }
 
 /// Returns the records of documents formerly at a path, including those from earlier rooms of the same name.
-fn former_documents<'a>(
+fn records_of_documents_formerly_at_path<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &Keys,
     room: RoomUid,
@@ -238,7 +238,7 @@ fn former_documents<'a>(
         return Ok(Box::new(std::iter::empty()));
     };
     let names = Keys::room_name_key_prefix(room.slot, &labels.project, &labels.name);
-    let range = keys.former_documents(&names, path, 0);
+    let range = keys.former_documents_key_range(&names, path, 0);
     Ok(reads.scan(&range.start, &range.end))
 }
 
@@ -263,7 +263,14 @@ pub fn document_updates(
             break;
         }
         let UpdateRecord { time, author, session, clocks, update } = UpdateRecord::decode(value)?;
-        updates.push(StoredUpdate { revision: Keys::parse_revision(&key)?, time, author, session, clocks, update });
+        updates.push(StoredUpdate {
+            revision: Keys::parse_trailing_revision(&key)?,
+            time,
+            author,
+            session,
+            clocks,
+            update,
+        });
     }
     Ok(updates)
 }
@@ -274,20 +281,20 @@ pub fn local_header(
     group: GroupId,
     room: RoomUid,
     number: DocumentNumber,
-) -> Result<Option<LocalHeader>, TableError> {
+) -> Result<Option<DocumentCompactionState>, TableError> {
     load(reads, &Keys::new(group).local_header(room, number))
 }
 
 /// Returns the single Yjs update into which compaction merged a document's older updates, or `None` before the first
 /// document compaction.
-pub fn document_base(
+pub fn compacted_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
     number: DocumentNumber,
 ) -> Result<Option<Bytes>, TableError> {
     let Some(header) = local_header(reads, group, room, number)? else { return Ok(None) };
-    let range = Keys::new(group).base_chunks_from(room, number, 0);
+    let range = Keys::new(group).compacted_document_key_range_from(room, number, 0);
     let mut base = BytesMut::new();
     for pair in reads.scan(&range.start, &range.end) {
         base.extend_from_slice(&pair?.1);
@@ -299,7 +306,7 @@ pub fn document_base(
 }
 
 /// Returns up to `limit` document creations, renames and deletions after a revision, oldest first. Changes up to
-/// [`document_changes_trimmed_to`] are no longer stored.
+/// [`newest_dropped_document_change`] are no longer stored.
 pub fn document_changes(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -307,12 +314,12 @@ pub fn document_changes(
     after: Revision,
     limit: usize,
 ) -> Result<Vec<StoredDocumentChange>, TableError> {
-    let after = after.max(document_changes_trimmed_to(reads, group, room)?);
-    let range = Keys::new(group).document_changes_after(room, after);
+    let after = after.max(newest_dropped_document_change(reads, group, room)?);
+    let range = Keys::new(group).path_change_key_range_after(room, after);
     let changes = reads.scan(&range.start, &range.end).take(limit).map(|pair| {
         let (key, value) = pair?;
         let ChangeRecord { time, participant, session, document, change } = ChangeRecord::decode(value)?;
-        let (revision, kind) = (Keys::parse_revision(&key)?, change.of(document));
+        let (revision, kind) = (Keys::parse_trailing_revision(&key)?, change.of(document));
         Ok(StoredDocumentChange { revision, time, participant, session, kind })
     });
     changes.collect()
@@ -320,11 +327,11 @@ pub fn document_changes(
 
 /// Returns the revision of the newest document creation, rename or deletion that the room has dropped from its limited
 /// history. Returns 0 if the room has dropped none.
-pub fn document_changes_trimmed_to(
+pub fn newest_dropped_document_change(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
 ) -> Result<Revision, TableError> {
-    let changes: Option<DocumentChanges> = load(reads, &Keys::new(group).document_changes(room))?;
+    let changes: Option<PathChangeSummary> = load(reads, &Keys::new(group).document_changes(room))?;
     Ok(changes.unwrap_or_default().trimmed_to)
 }

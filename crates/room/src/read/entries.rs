@@ -88,10 +88,10 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
         for (scanned, pair) in self.reads.scan(&range.start, &range.end).enumerate() {
             let (key, value) = pair?;
             bytes += key.len() + value.len();
-            if limits.are_exceeded(scanned, entries.len(), bytes) {
+            if limits.must_stop_before_next_record(scanned, entries.len(), bytes) {
                 return Ok(EntryPage { entries, continue_after: last });
             }
-            let (key, entry) = (self.keys.parse_entry(&key)?, Entry::decode(value)?);
+            let (key, entry) = (self.keys.parse_entry_key_from_storage_key(&key)?, Entry::decode(value)?);
             if !entry.is_expired_at(clock) {
                 entries.push((key.clone(), entry));
             }
@@ -114,7 +114,7 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
             let (revision, record) = stored?;
             let is_wanted = is_wanted(&record.key);
             bytes += if is_wanted { record.size_bytes() as usize } else { 0 };
-            if limits.are_exceeded(scanned, page.changes.len(), bytes) {
+            if limits.must_stop_before_next_record(scanned, page.changes.len(), bytes) {
                 return Ok(page);
             }
             page.read_to = revision;
@@ -138,7 +138,7 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
 impl ReadLimits {
     /// True if a read must stop before its next record. `bytes` includes the size of the next record. `scanned` and
     /// `found` count only the earlier records.
-    fn are_exceeded(&self, scanned: usize, found: usize, bytes: usize) -> bool {
+    fn must_stop_before_next_record(&self, scanned: usize, found: usize, bytes: usize) -> bool {
         scanned > 0 && (found >= self.count || bytes > self.bytes || scanned - found >= MAX_SKIPPED_RECORDS)
     }
 }

@@ -17,8 +17,8 @@ use crate::queue::consumer::ConsumerRecord;
 use crate::queue::item::DelayedUntil;
 use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
-use crate::queue::packed::{leased_packs, lowest_possible_pack_start, packs_from};
-use crate::queue::{DeliveryHistory, InFlight, Item, QueueHeader};
+use crate::queue::packed::{lowest_possible_pack_start, packs_from, packs_that_may_have_leases};
+use crate::queue::{DeliveryHistory, InFlightRecord, Item, QueueHeader};
 use crate::room::RoomHeader;
 use crate::state::load;
 use crate::{DeadLetter, DeliveredItem, RoomState, TableError, TableReads};
@@ -108,7 +108,7 @@ pub fn items(
     let keys = Keys::new(group);
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let id = (room, number);
-    let prefix = all_of(&keys, id, place).start.len();
+    let prefix = key_range_of_items_in_state(&keys, id, place).start.len();
     let (mut views, mut bytes, mut position) = (Vec::new(), 0, None);
     for standing in standing(reads, &keys, id, &header, place, after) {
         if views.len() >= limit || bytes >= max_bytes {
@@ -136,9 +136,9 @@ pub fn item(
     let keys = Keys::new(group);
     let Some((queue, _)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let Some(item) = load::<Item>(reads, &keys.item(room, queue, number))? else {
-        return packed_item(reads, &keys, (room, queue), number);
+        return find_item_in_packs(reads, &keys, (room, queue), number);
     };
-    let due: Option<DelayedUntil> = load(reads, &keys.delayed_until(room, queue, number))?;
+    let due: Option<DelayedUntil> = load(reads, &keys.item_delay_end_key(room, queue, number))?;
     let candidates = [
         Some((ItemStatus::Ready, keys.ready(room, queue, item.priority, number))),
         Some((ItemStatus::InFlight, keys.in_flight(room, queue, number))),
@@ -160,7 +160,7 @@ pub fn item(
 
 /// Looks for a ready or leased item in the packs (records shared by several items). Scans at most 128 packs: those that
 /// could contain the item's number.
-fn packed_item(
+fn find_item_in_packs(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     (room, queue): (RoomUid, QueueNumber),
@@ -170,23 +170,27 @@ fn packed_item(
     let end = keys.pack(room, queue, number.saturating_add(1));
     let last = reads.scan(&start, &end).try_fold(None, |_, pair| pair.map(Some))?;
     let Some((key, value)) = last else { return Ok(None) };
-    let first = Keys::parse_item(&key)?;
+    let first = Keys::parse_trailing_number(&key)?;
     let pack = Pack::decode(value)?;
     let Some(index) = pack.place(first, number) else { return Ok(None) };
     let place = if pack.fresh.has(index) { ItemStatus::Ready } else { ItemStatus::InFlight };
-    let next = pack_entries(reads, keys, (room, queue), place, first, &pack, number)?.into_iter().next();
+    let next = index_entries_of_pack(reads, keys, (room, queue), place, first, &pack, number)?.into_iter().next();
     let Some(IndexEntry { key, value, packed, .. }) = next.filter(|next| next.number == number) else {
         return Ok(None);
     };
     packed.map(|item| view(number, place, item, &key, value)).transpose()
 }
 
-fn all_of(keys: &Keys, (room, queue): (RoomUid, QueueNumber), place: ItemStatus) -> std::ops::Range<Vec<u8>> {
+fn key_range_of_items_in_state(
+    keys: &Keys,
+    (room, queue): (RoomUid, QueueNumber),
+    place: ItemStatus,
+) -> std::ops::Range<Vec<u8>> {
     match place {
-        ItemStatus::Ready => keys.all_ready(room, queue),
-        ItemStatus::InFlight => keys.all_in_flight(room, queue),
-        ItemStatus::Delayed => keys.all_delayed(room, queue),
-        ItemStatus::Grouped => keys.all_grouped(room, queue),
+        ItemStatus::Ready => keys.ready_items_key_range(room, queue),
+        ItemStatus::InFlight => keys.in_flight_items_key_range(room, queue),
+        ItemStatus::Delayed => keys.delayed_items_key_range(room, queue),
+        ItemStatus::Grouped => keys.grouped_items_key_range(room, queue),
     }
 }
 
@@ -199,7 +203,7 @@ fn standing<'r>(
     place: ItemStatus,
     after: Option<&[u8]>,
 ) -> IndexEntries<'r> {
-    let range = all_of(keys, (room, queue), place);
+    let range = key_range_of_items_in_state(keys, (room, queue), place);
     let behind = after.map_or_else(Vec::new, |position| [&range.start[..], position, &[0]].concat());
     let from = match (after, place) {
         (Some(_), _) => behind.clone(),
@@ -213,7 +217,7 @@ fn standing<'r>(
     };
     let keyed: IndexEntries<'r> = Box::new(reads.scan(&from, &range.end).map(|pair| {
         let (key, value) = pair?;
-        Ok(IndexEntry { number: Keys::parse_item(&key)?, key, value, packed: None })
+        Ok(IndexEntry { number: Keys::parse_trailing_number(&key)?, key, value, packed: None })
     }));
     let packed = packed(reads, *keys, (room, queue), header, place, behind);
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
@@ -238,7 +242,7 @@ fn packed<'r>(
         ItemStatus::Delayed | ItemStatus::Grouped => return Box::new(std::iter::empty()),
     };
     let next = from.get(..first_of_place.len()).filter(|from| **from > first_of_place[..]);
-    let next = next.map_or(Ok(0), Keys::parse_item).unwrap_or_default();
+    let next = next.map_or(Ok(0), Keys::parse_trailing_number).unwrap_or_default();
     let packs: Box<dyn Iterator<Item = Result<(u64, Pack), TableError>> + 'r> = match place {
         ItemStatus::Ready if header.fresh.count == 0 => return Box::new(std::iter::empty()),
         ItemStatus::Ready => {
@@ -247,12 +251,12 @@ fn packed<'r>(
         }
         _ => {
             let first = lowest_possible_pack_start(next.max(header.leased_from));
-            Box::new(leased_packs(reads, &keys, (room, queue), header, first..u64::MAX))
+            Box::new(packs_that_may_have_leases(reads, &keys, (room, queue), header, first..u64::MAX))
         }
     };
     let items = packs.flat_map(move |pack| {
-        let standing =
-            pack.and_then(|(first, pack)| pack_entries(reads, &keys, (room, queue), place, first, &pack, next));
+        let standing = pack
+            .and_then(|(first, pack)| index_entries_of_pack(reads, &keys, (room, queue), place, first, &pack, next));
         standing.map_or_else(|error| vec![Err(error)], |standing| standing.into_iter().map(Ok).collect())
     });
     Box::new(items.filter(move |standing| standing.as_ref().map_or(true, |standing| standing.key[..] >= from[..])))
@@ -260,7 +264,7 @@ fn packed<'r>(
 
 /// Returns the oldest item that was never delivered, among the items sent without options such as a priority or a
 /// delay.
-pub(super) fn first_undelivered(
+pub(super) fn oldest_undelivered_item_without_options(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     id: (RoomUid, QueueNumber),
@@ -272,7 +276,7 @@ pub(super) fn first_undelivered(
 
 /// Returns the items in the given state from one pack (a record shared by several items), starting at item number
 /// `next`.
-fn pack_entries(
+fn index_entries_of_pack(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     (room, queue): (RoomUid, QueueNumber),
@@ -290,7 +294,7 @@ fn pack_entries(
     let Some(bodies) = load::<Bodies>(reads, &keys.bodies(room, queue, first))? else { return Ok(Vec::new()) };
     let stand = |at: u32| {
         let number = first + u64::from(at);
-        let (key, value) = match pack.lease_of(at) {
+        let (key, value) = match pack.index_of_lease_holding_item(at) {
             None => (keys.ready(room, queue, 0, number), DeliveryHistory::default().encode()),
             Some(lease) => {
                 let in_flight = pack.leases[lease].in_flight(pack.sizes[at as usize]);
@@ -330,7 +334,7 @@ fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) ->
             due = Some(Keys::parse_time_and_item(key)?.0);
         }
         ItemStatus::InFlight => {
-            let in_flight = InFlight::decode(value)?;
+            let in_flight = InFlightRecord::decode(value)?;
             attempts = in_flight.attempt();
             held = Some((in_flight.consumer, in_flight.deadline));
         }
@@ -383,7 +387,7 @@ pub fn held(
             if standing.number >= items.end {
                 break;
             }
-            let in_flight = InFlight::decode(standing.value.clone())?;
+            let in_flight = InFlightRecord::decode(standing.value.clone())?;
             let is_its = in_flight.consumer == consumer && in_flight.receiver.belongs_to(participant, consumer);
             if !is_its || in_flight.is_over(clock) {
                 continue;
@@ -398,7 +402,7 @@ pub fn held(
 }
 
 /// Returns the attempt number of an item's current delivery, or `None` if the item is not in flight.
-pub fn attempt_in_flight(
+pub fn attempt_number_if_in_flight(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
@@ -410,5 +414,5 @@ pub fn attempt_in_flight(
     let position = item.saturating_sub(1).to_be_bytes();
     let next = standing(reads, &keys, (room, number), &header, ItemStatus::InFlight, Some(&position)).next();
     let found = next.transpose()?.filter(|standing| standing.number == item);
-    found.map(|standing| InFlight::decode(standing.value).map(|in_flight| in_flight.attempt())).transpose()
+    found.map(|standing| InFlightRecord::decode(standing.value).map(|in_flight| in_flight.attempt())).transpose()
 }

@@ -5,7 +5,7 @@ use conclave_types::{GroupId, ParticipantName, Revision, RoomUid, SessionId, Tim
 
 use crate::codec::Record;
 use crate::keys::Keys;
-use crate::message::{MessageLog, MessageRecord};
+use crate::message::{MessageLogSummary, MessageRecord};
 use crate::state::load;
 use crate::{MessageRetention, TableError, TableReads};
 
@@ -54,7 +54,7 @@ pub fn messages(
             break;
         }
         let MessageRecord { time, sender, session, message } = MessageRecord::decode(value)?;
-        messages.push(StoredMessage { revision: Keys::parse_revision(&key)?, time, sender, session, message });
+        messages.push(StoredMessage { revision: Keys::parse_trailing_revision(&key)?, time, sender, session, message });
     }
     Ok(messages)
 }
@@ -65,10 +65,10 @@ pub fn message_log(
     group: GroupId,
     room: RoomUid,
 ) -> Result<MessageLogView, TableError> {
-    let MessageLog { count, bytes, trimmed_to, last, retention, .. } = log(reads, &Keys::new(group), room)?;
+    let MessageLogSummary { count, bytes, trimmed_to, last, retention, .. } = log(reads, &Keys::new(group), room)?;
     Ok(MessageLogView { count, bytes, trimmed_to, last, retention })
 }
 
-fn log(reads: &(impl TableReads + ?Sized), keys: &Keys, room: RoomUid) -> Result<MessageLog, TableError> {
+fn log(reads: &(impl TableReads + ?Sized), keys: &Keys, room: RoomUid) -> Result<MessageLogSummary, TableError> {
     Ok(load(reads, &keys.message_log(room))?.unwrap_or_default())
 }

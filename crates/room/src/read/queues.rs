@@ -2,7 +2,7 @@
 
 use conclave_types::{GroupId, QueueName, Revision, RoomUid, Timestamp};
 
-use super::items::first_undelivered;
+use super::items::oldest_undelivered_item_without_options;
 use super::named;
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
@@ -32,7 +32,7 @@ pub struct QueueView {
     /// Bytes of all items.
     pub bytes: u64,
     pub totals: QueueTotals,
-    /// True if the queue was deleted. Only [`queues_changed`] returns deleted queues.
+    /// True if the queue was deleted. Only [`queues_changed_after`] returns deleted queues.
     pub is_deleted: bool,
 }
 
@@ -109,16 +109,16 @@ pub fn queue_stats(
     let Some((number, header)) = find(reads, &keys, room, name)? else { return Ok(None) };
     let mut oldest: Option<Timestamp> = None;
     for (priority, level) in header.priorities_with_ready_items() {
-        let range = Keys::range_to_end_of_index(keys.ready(room, number, priority, level.from));
+        let range = Keys::key_range_from_item_onwards(keys.ready(room, number, priority, level.from));
         if let Some(pair) = reads.scan(&range.start, &range.end).next() {
-            let item: Option<Item> = load(reads, &keys.item(room, number, Keys::parse_item(&pair?.0)?))?;
+            let item: Option<Item> = load(reads, &keys.item(room, number, Keys::parse_trailing_number(&pair?.0)?))?;
             let sent = item.map(|item| item.send_time);
             oldest = oldest.into_iter().chain(sent).min();
         }
     }
-    let fresh = first_undelivered(reads, &keys, (room, number), &header)?;
+    let fresh = oldest_undelivered_item_without_options(reads, &keys, (room, number), &header)?;
     oldest = oldest.into_iter().chain(fresh.map(|item| item.send_time)).min();
-    let flow = header.meter.last_complete_window(clock);
+    let flow = header.meter.counts_of_last_complete_window(clock);
     let rate = |count: u64| count as f64 * 1_000.0 / METER_MS as f64;
     let dead_letter_queue = dead_letter_name(&header)?;
     let dead_letters = queue(reads, group, room, &dead_letter_queue)?;
@@ -201,7 +201,7 @@ pub fn list_queues(
     limit: usize,
 ) -> Result<Vec<QueueView>, TableError> {
     let keys = Keys::new(group);
-    let all = keys.queue_directory_all(room);
+    let all = keys.queue_directory_key_range(room);
     let from = after.as_ref().map_or(all.start, |name| keys.queue_directory(room, name));
     let mut queues = Vec::new();
     for pair in reads.scan(&from, &all.end) {
@@ -219,7 +219,7 @@ pub fn list_queues(
 
 /// Returns the queues that changed after a revision, each with the revision of its last change, ordered by that
 /// revision. Deleted queues are included for at least ten minutes.
-pub fn queues_changed(
+pub fn queues_changed_after(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,

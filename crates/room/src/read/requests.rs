@@ -7,12 +7,18 @@ use crate::{Outcome, TableError, TableReads, request};
 
 /// Returns the stored outcome of a push with this request id, so the caller can detect a retry before building the
 /// update. Returns `None` if there was no such push or its outcome has expired.
-pub fn push_outcome(
+pub fn stored_outcome_of_push(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     (project, participant, request_id): (&ProjectId, &ParticipantName, &[u8]),
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Option<Outcome>, TableError> {
-    request::push_outcome(reads, &Keys::new(group), &Keys::request_id(project, participant, request_id), room, path)
+    request::load_stored_push_outcome(
+        reads,
+        &Keys::new(group),
+        &Keys::request_id(project, participant, request_id),
+        room,
+        path,
+    )
 }

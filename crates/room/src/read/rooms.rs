@@ -6,7 +6,7 @@ use conclave_types::{GroupId, ProjectId, Revision, RoomName, RoomNumber, RoomUid
 
 use crate::codec::{Record, damaged};
 use crate::keys::Keys;
-use crate::message::MessageLog;
+use crate::message::MessageLogSummary;
 use crate::room::{RoomHeader, RoomLabels, RoomState};
 use crate::state::load;
 use crate::{MessageRetention, TableError, TableReads};
@@ -54,7 +54,7 @@ pub fn room(
             RoomState::Active => Err(damaged(RoomLabels::NAME, "missing for a room that exists")),
         };
     };
-    let log: MessageLog = load(reads, &keys.message_log(uid))?.unwrap_or_default();
+    let log: MessageLogSummary = load(reads, &keys.message_log(uid))?.unwrap_or_default();
     Ok(Some(RoomRecord {
         uid,
         project: labels.project,
@@ -106,7 +106,7 @@ pub fn list_rooms(
                 return Ok(rooms);
             }
             let (key, value) = pair?;
-            let (slot, owner, name) = keys.parse_directory(&key)?;
+            let (slot, owner, name) = keys.parse_room_directory_key(&key)?;
             if owner != *project {
                 let next = if owner < *project { Some(slot) } else { slot.0.checked_add(1).map(Slot) };
                 hop = next.map(|slot| keys.project_rooms_prefix(slot, project));

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_types::{DocumentNumber, GroupId, ParticipantName, Revision, RoomUid, Timestamp};
 
-use super::{document_base, document_updates, local_header};
+use super::{compacted_document, document_updates, local_header};
 use crate::document::version;
 use crate::keys::Keys;
 use crate::local::past::past;
@@ -52,7 +52,7 @@ pub fn document_versions(
 }
 
 /// Returns the content of a document at one of its versions.
-pub fn document_at(
+pub fn document_content_at_version(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
     room: RoomUid,
@@ -63,7 +63,7 @@ pub fn document_at(
     let (base, updates) = if version >= from {
         let updates = document_updates(reads, group, room, number, from, usize::MAX, usize::MAX)?.into_iter();
         let updates = updates.map(|stored| (stored.revision, stored.update)).collect();
-        (document_base(reads, group, room, number)?, updates)
+        (compacted_document(reads, group, room, number)?, updates)
     } else {
         let past = past(reads, &Keys::new(group), room, number, version)?;
         (past.base, past.updates)

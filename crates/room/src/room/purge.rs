@@ -11,11 +11,11 @@ use conclave_types::{DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
 
 use crate::advance::Budget;
 use crate::codec::Record;
-use crate::document::delete::DroppedDocument;
-use crate::document::{DocumentHeader, former};
+use crate::document::delete::DeletedDocumentMarker;
+use crate::document::{DocumentMetadata, former};
 use crate::entry::StateHeader;
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag, key_after};
-use crate::message::MessageLog;
+use crate::message::MessageLogSummary;
 use crate::queue::{Backlog, QueueHeader};
 use crate::session::SessionRecord;
 use crate::state::State;
@@ -43,7 +43,7 @@ pub(crate) fn purge(
     state.update_shard_item_counts(backlog, Backlog::NONE);
     budget.spend(to_delete.len());
     for PurgedDocument { path, clients } in documents {
-        former::record_clients_of_removed_document(state, room, &path, clients)?;
+        former::store_yjs_client_ids_of_removed_document(state, room, &path, clients)?;
     }
     for (key, due) in to_delete {
         state.overlay.delete(key);
@@ -104,20 +104,21 @@ fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step
             let header = QueueHeader::decode(value.clone())?;
             step.backlog = step.backlog.after(Backlog::NONE, Backlog::of(&header));
         }
-        if remembers_documents && tag == Tag::DocumentHeader as u8 {
-            let (document, header) = (state.keys.parse_document_number(&key)?, DocumentHeader::decode(value.clone())?);
+        if remembers_documents && tag == Tag::DocumentMetadata as u8 {
+            let (document, header) =
+                (state.keys.parse_document_number(&key)?, DocumentMetadata::decode(value.clone())?);
             let clients = former::clients(state, room, document)?;
             clients_read += clients.len();
             step.documents.push(PurgedDocument { path: header.path, clients });
         }
-        let due = timers_of_record(&state.keys, room, &key, value)?;
+        let due = timers_referenced_by_record(&state.keys, room, &key, value)?;
         step.to_delete.push((key.into(), due));
     }
     step.is_last = true;
     Ok(step)
 }
 
-fn timers_of_record(
+fn timers_referenced_by_record(
     keys: &Keys,
     room: RoomUid,
     key: &[u8],
@@ -129,15 +130,15 @@ fn timers_of_record(
         let id = rest.try_into().map_err(|_| crate::codec::damaged(SessionRecord::NAME, "key"))?;
         return Ok(vec![(record.due, Due::Session(room, conclave_types::SessionId(id)))]);
     }
-    if tag == Tag::MessageLog as u8 {
-        return Ok(MessageLog::decode(value)?.due.map(|due| (due, Due::Trim(room))).into_iter().collect());
+    if tag == Tag::MessageLogSummary as u8 {
+        return Ok(MessageLogSummary::decode(value)?.due.map(|due| (due, Due::Trim(room))).into_iter().collect());
     }
     if tag == Tag::StateHeader as u8 {
         let timer = StateHeader::decode(value)?.timer;
         return Ok(timer.map(|timer| (timer.deadline, Due::Entries(room))).into_iter().collect());
     }
-    if tag == Tag::DroppedDocument as u8 {
-        let dropped = DroppedDocument::decode(value)?;
+    if tag == Tag::DeletedDocumentMarker as u8 {
+        let dropped = DeletedDocumentMarker::decode(value)?;
         return Ok(vec![(dropped.due, Due::Dropped(room, keys.parse_document_number(key)?))]);
     }
     if tag == Tag::QueueHeader as u8 {

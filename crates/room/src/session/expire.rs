@@ -32,7 +32,7 @@ pub(crate) fn expire(
     }
     budget.spend(record.kept.len());
     for range in &record.kept {
-        state.overlay.delete(state.keys.stored_outcomes(room, session, range.first.0));
+        state.overlay.delete(state.keys.stored_outcomes_key(room, session, range.first.0));
     }
     state.set_session(room, session, None);
     Ok(())

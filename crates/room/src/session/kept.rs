@@ -14,7 +14,7 @@ use crate::{Outcome, TableError, stored_outcome};
 /// Describes the outcomes that one log entry stored for a session: their first and last sequence numbers and their
 /// count.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct OutcomeRange {
+pub(crate) struct StoredOutcomeRange {
     pub first: Sequence,
     pub last: Sequence,
     pub count: u32,
@@ -47,8 +47,8 @@ impl CurrentEntryOutcomes {
         self.outcomes.last().map_or(Sequence(0), |(sequence, _)| *sequence)
     }
 
-    pub fn range(&self) -> OutcomeRange {
-        OutcomeRange { first: self.first(), last: self.last(), count: self.outcomes.len() as u32 }
+    pub fn range(&self) -> StoredOutcomeRange {
+        StoredOutcomeRange { first: self.first(), last: self.last(), count: self.outcomes.len() as u32 }
     }
 
     fn find(&self, sequence: Sequence) -> Option<Bytes> {
@@ -91,11 +91,11 @@ pub(crate) fn find(
     record: &SessionRecord,
     sequence: Sequence,
 ) -> Result<Option<Outcome>, TableError> {
-    let mut kept = state.open_outcomes(room, session).find(sequence);
+    let mut kept = state.session_outcomes_in_current_entry(room, session).find(sequence);
     let range = record.kept.iter().find(|range| (range.first..=range.last).contains(&sequence));
     if let (None, Some(range)) = (&kept, range) {
         let stored: Option<CurrentEntryOutcomes> =
-            load(&state.overlay, &state.keys.stored_outcomes(room, session, range.first.0))?;
+            load(&state.overlay, &state.keys.stored_outcomes_key(room, session, range.first.0))?;
         kept = stored.ok_or_else(|| damaged(CurrentEntryOutcomes::NAME, "missing"))?.find(sequence);
     }
     kept.map(stored_outcome::decode).transpose()

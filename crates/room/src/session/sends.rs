@@ -3,14 +3,14 @@
 //!
 //! The room, session and queue records are loaded and stored once for the whole series, which halves the cost of a
 //! send. Each send still gets its own revision, item numbers and outcome. A send in the series may be a separate
-//! command or part of an [`Operation::SendRun`]. A series contains only sends that cannot be refused. The first send
+//! command or part of an [`Operation::MergedSends`]. A series contains only sends that cannot be refused. The first send
 //! that could be refused ends the series and is applied separately.
 
 use bytes::Bytes;
 use conclave_types::{ParticipantName, QueueName, Sequence};
 
 use super::{CurrentEntryOutcomes, SessionRecord};
-use crate::operation::{SendItems, SendRun};
+use crate::operation::{MergedSends, SendItems};
 use crate::queue::{Queue, QueueState};
 use crate::room::RoomHeader;
 use crate::state::{Actor, State};
@@ -44,7 +44,7 @@ impl SendWithoutOptions<'_> {
             Operation::SendItems(SendItems { room, queue, sender, items, options, .. }) if options.is_empty() => {
                 (room, queue, sender, items)
             }
-            Operation::SendRun(SendRun { room, queue, sender, items, .. }) => (room, queue, sender, items),
+            Operation::MergedSends(MergedSends { room, queue, sender, items, .. }) => (room, queue, sender, items),
             _ => return None,
         };
         let frames = command.outcomes();
@@ -83,7 +83,7 @@ impl Sends {
             return Ok(None);
         }
         state.begin_without_savepoint();
-        sends.outcomes = std::mem::take(state.open_outcomes(frame.room, frame.session));
+        sends.outcomes = std::mem::take(state.session_outcomes_in_current_entry(frame.room, frame.session));
         Ok(Some(sends))
     }
 
@@ -138,7 +138,7 @@ impl Sends {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;
         state.set_room(frame.room, Some(room));
-        *state.open_outcomes(frame.room, frame.session) = outcomes;
+        *state.session_outcomes_in_current_entry(frame.room, frame.session) = outcomes;
         state.set_session(frame.room, frame.session, Some(record));
         state.set_actor(Actor { participant: Some(frame.owner), session: Some(frame.session) });
         queue.store_at_revision(state, revision)?;

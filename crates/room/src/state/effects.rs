@@ -88,7 +88,7 @@ impl Effects {
     }
 
     /// Returns the queues that the entry changed, each with the participant and session that made the changes.
-    pub fn take_queues_changed(&mut self) -> BTreeMap<QueueId, Actor> {
+    pub fn take_changed_queues(&mut self) -> BTreeMap<QueueId, Actor> {
         std::mem::take(&mut self.queues_changed)
     }
 

@@ -7,13 +7,13 @@ use conclave_types::{DocumentNumber, DocumentPath, QueueName, Revision, RoomUid,
 
 use super::{State, load};
 use crate::codec::{Record, damaged};
-use crate::document::changes::DocumentChanges;
-use crate::document::{DocumentClock, DocumentHeader};
+use crate::document::changes::PathChangeSummary;
+use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::{Keys, QueueNumber};
-use crate::message::MessageLog;
+use crate::message::MessageLogSummary;
 use crate::queue::packed::{lowest_possible_pack_start, packs_from};
-use crate::queue::{AckedBlock, Backlog, InFlight, Pack, Packed, QueueHeader, block_of};
+use crate::queue::{AckedBlock, Backlog, InFlightRecord, Pack, Packed, QueueHeader, ack_block_number_of_item};
 use crate::room::{RoomHeader, RoomState};
 use crate::session::SessionRecord;
 use crate::{TableError, TableReads, Tables};
@@ -85,7 +85,7 @@ impl State<'_> {
         room: RoomUid,
         queue: QueueNumber,
         item: u64,
-    ) -> Result<Option<Arc<InFlight>>, TableError> {
+    ) -> Result<Option<Arc<InFlightRecord>>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let key = (room, queue, item);
         let load = || Ok(load(overlay, &keys.in_flight(room, queue, item))?.map(Arc::new));
@@ -93,11 +93,17 @@ impl State<'_> {
     }
 
     /// Like [`Self::in_flight`], but checks only the cache and never reads storage.
-    pub fn cached_in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Option<Arc<InFlight>> {
+    pub fn cached_in_flight(&self, room: RoomUid, queue: QueueNumber, item: u64) -> Option<Arc<InFlightRecord>> {
         self.records.in_flight.peek(&(room, queue, item)).cloned()
     }
 
-    pub fn set_in_flight(&mut self, room: RoomUid, queue: QueueNumber, item: u64, in_flight: Option<Arc<InFlight>>) {
+    pub fn set_in_flight(
+        &mut self,
+        room: RoomUid,
+        queue: QueueNumber,
+        item: u64,
+        in_flight: Option<Arc<InFlightRecord>>,
+    ) {
         let key = self.keys.in_flight(room, queue, item);
         match &in_flight {
             Some(in_flight) => self.overlay.put(key, in_flight.encode()),
@@ -113,7 +119,8 @@ impl State<'_> {
         let found = |first: u64, pack: &Arc<Pack>| {
             pack.place(first, item).map(|place| Packed { first, place, pack: pack.clone() })
         };
-        if let Some(((of_room, of_queue, first), pack)) = records.packs.cached_at_or_before_key(&(room, queue, item))
+        if let Some(((of_room, of_queue, first), pack)) =
+            records.packs.last_cached_record_at_or_before(&(room, queue, item))
             && (*of_room, *of_queue) == (room, queue)
             && let Some(packed) = found(*first, pack)
         {
@@ -155,21 +162,28 @@ impl State<'_> {
 
     /// Returns the record of recent acks for one block of 128 consecutive item numbers.
     pub fn acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64) -> Result<Option<AckedBlock>, TableError> {
-        Ok(self.find_acked(room, queue, block)?.cloned())
+        Ok(self.find_acked_block(room, queue, block)?.cloned())
     }
 
     /// Returns the number of the delivery attempt in which an item was acked. Returns `None` if the item was not acked
     /// or the record of the ack has expired.
     pub fn acked_attempt(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<u32>, TableError> {
-        Ok(self.find_acked(room, queue, block_of(item))?.and_then(|block| block.attempt_of(item)))
+        Ok(self
+            .find_acked_block(room, queue, ack_block_number_of_item(item))?
+            .and_then(|block| block.acked_attempt_of_item(item)))
     }
 
-    fn find_acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64) -> Result<Option<&AckedBlock>, TableError> {
+    fn find_acked_block(
+        &mut self,
+        room: RoomUid,
+        queue: QueueNumber,
+        block: u64,
+    ) -> Result<Option<&AckedBlock>, TableError> {
         let State { keys, overlay, records, .. } = self;
         records.acked.get(&(room, queue, block), || load(overlay, &keys.acked(room, queue, block)))
     }
 
-    pub fn set_acked(&mut self, room: RoomUid, queue: QueueNumber, block: u64, acked: Option<AckedBlock>) {
+    pub fn set_acked_block(&mut self, room: RoomUid, queue: QueueNumber, block: u64, acked: Option<AckedBlock>) {
         self.records.acked.set((room, queue, block), acked);
     }
 
@@ -201,14 +215,14 @@ impl State<'_> {
     }
 
     /// Returns the header of a document that must exist.
-    pub fn document(&mut self, room: RoomUid, document: DocumentNumber) -> Result<DocumentHeader, TableError> {
+    pub fn document(&mut self, room: RoomUid, document: DocumentNumber) -> Result<DocumentMetadata, TableError> {
         let State { keys, overlay, records, .. } = self;
         let header =
             records.documents.get(&(room, document), || load(overlay, &keys.document_header(room, document)))?;
         header.cloned().ok_or_else(|| damaged("document header", "missing"))
     }
 
-    pub fn set_document(&mut self, room: RoomUid, document: DocumentNumber, header: Option<DocumentHeader>) {
+    pub fn set_document(&mut self, room: RoomUid, document: DocumentNumber, header: Option<DocumentMetadata>) {
         self.records.documents.set((room, document), header);
     }
 
@@ -226,7 +240,7 @@ impl State<'_> {
     }
 
     pub fn set_document_clock(&mut self, room: RoomUid, document: DocumentNumber, client: YjsClient, clock: u64) {
-        self.records.clocks.set((room, document, client), Some(DocumentClock(clock)));
+        self.records.clocks.set((room, document, client), Some(YjsClientClock(clock)));
     }
 
     /// Returns up to `most` Yjs client ids of a document in ascending order, starting at `first`. Reads no more ids
@@ -241,35 +255,37 @@ impl State<'_> {
         let from = self.keys.document_clock(room, document, first);
         let end = self.keys.document_clocks(room, document).end;
         let stored = self.overlay.scan(&from, &end).take(most);
-        let mut clients = stored.map(|pair| Keys::parse_clock(&pair?.0)).collect::<Result<BTreeSet<_>, _>>()?;
+        let mut clients = stored
+            .map(|pair| Keys::parse_yjs_client_id_from_clock_key(&pair?.0))
+            .collect::<Result<BTreeSet<_>, _>>()?;
         // Add the Yjs clients whose clocks are in the cache. A recently changed clock may be only in the cache, where a
         // scan of the batch's write buffer (the overlay) does not see it.
         let of = |client| (room, document, YjsClient(client));
-        let decoded = self.records.clocks.keys_in(of(first.0)..=of(u64::MAX)).take(most);
+        let decoded = self.records.clocks.cached_keys_in_range(of(first.0)..=of(u64::MAX)).take(most);
         clients.extend(decoded.map(|(_, _, client)| *client));
         Ok(clients.into_iter().take(most).collect())
     }
 
     /// Returns the record that summarises the room's stored history of document creations, renames and deletions.
-    pub fn document_changes(&mut self, room: RoomUid) -> Result<DocumentChanges, TableError> {
+    pub fn document_changes(&mut self, room: RoomUid) -> Result<PathChangeSummary, TableError> {
         let State { keys, overlay, records, .. } = self;
         let changes = records.document_changes.get(&room, || load(overlay, &keys.document_changes(room)))?;
         Ok(changes.copied().unwrap_or_default())
     }
 
-    pub fn set_document_changes(&mut self, room: RoomUid, changes: DocumentChanges) {
+    pub fn set_document_changes(&mut self, room: RoomUid, changes: PathChangeSummary) {
         self.records.document_changes.set(room, Some(changes));
     }
 
     /// Returns the header of the room's message log. A room without that record has an empty log with default
     /// retention.
-    pub fn message_log(&mut self, room: RoomUid) -> Result<MessageLog, TableError> {
+    pub fn message_log(&mut self, room: RoomUid) -> Result<MessageLogSummary, TableError> {
         let State { keys, overlay, records, .. } = self;
         let log = records.message_logs.get(&room, || load(overlay, &keys.message_log(room)))?;
         Ok(log.copied().unwrap_or_default())
     }
 
-    pub fn set_message_log(&mut self, room: RoomUid, log: MessageLog) {
+    pub fn set_message_log(&mut self, room: RoomUid, log: MessageLogSummary) {
         self.records.message_logs.set(room, Some(log));
     }
 

@@ -9,12 +9,12 @@ use conclave_types::{DocumentNumber, DocumentPath, QueueName, RoomUid, SessionId
 
 use super::ShardHeader;
 use crate::cache::{Cache, Undo};
-use crate::document::changes::DocumentChanges;
-use crate::document::{DocumentClock, DocumentHeader};
+use crate::document::changes::PathChangeSummary;
+use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::QueueNumber;
-use crate::message::MessageLog;
-use crate::queue::{AckedBlock, InFlight, Pack, QueueHeader};
+use crate::message::MessageLogSummary;
+use crate::queue::{AckedBlock, InFlightRecord, Pack, QueueHeader};
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
 
@@ -64,16 +64,16 @@ pub(super) struct Records {
     pub queue_numbers: Cache<(RoomUid, QueueName), QueueNumber>,
     pub queues: Cache<(RoomUid, QueueNumber), QueueHeader>,
     pub document_numbers: Cache<(RoomUid, DocumentPath), DocumentNumber>,
-    pub documents: Cache<(RoomUid, DocumentNumber), DocumentHeader>,
-    pub clocks: Cache<(RoomUid, DocumentNumber, YjsClient), DocumentClock>,
-    pub document_changes: Cache<RoomUid, DocumentChanges>,
-    pub message_logs: Cache<RoomUid, MessageLog>,
+    pub documents: Cache<(RoomUid, DocumentNumber), DocumentMetadata>,
+    pub clocks: Cache<(RoomUid, DocumentNumber, YjsClient), YjsClientClock>,
+    pub document_changes: Cache<RoomUid, PathChangeSummary>,
+    pub message_logs: Cache<RoomUid, MessageLogSummary>,
     pub state_headers: Cache<RoomUid, StateHeader>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
     /// Leases of in-flight items. A change to a lease is also written to the batch's write buffer (the overlay)
     /// immediately, because scans for leases bypass this cache.
-    pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlight>>,
+    pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlightRecord>>,
     /// Packs (records shared by several items), keyed by the number of each pack's first item. A change to a pack is
     /// also written to the batch's write buffer immediately.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,

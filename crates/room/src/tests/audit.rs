@@ -12,17 +12,17 @@ use conclave_types::{
 
 use super::harness::GROUP;
 use crate::codec::Record;
-use crate::document::changes::{ChangeRecord, DocumentChanges};
-use crate::document::delete::DroppedDocument;
+use crate::document::changes::{ChangeRecord, PathChangeSummary};
+use crate::document::delete::DeletedDocumentMarker;
 use crate::document::former::{Departure, Departures, FormerDocument, MAX_PER_ROOM};
 use crate::document::version::VersionRecord;
-use crate::document::{DocumentClock, DocumentHeader};
+use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::keys::{Due, Keys, QueueNumber, QueueTimer, Tag};
 use crate::memory::MemoryTables;
-use crate::message::{MessageLog, MessageRecord};
+use crate::message::{MessageLogSummary, MessageRecord};
 use crate::queue::{Backlog, QueueStatus};
 use crate::room::{RoomHeader, RoomState};
-use crate::session::{CurrentEntryOutcomes, OutcomeRange, SessionRecord};
+use crate::session::{CurrentEntryOutcomes, SessionRecord, StoredOutcomeRange};
 use crate::state::ShardHeader;
 
 use entries::EntryTables;
@@ -35,18 +35,18 @@ struct Seen {
     queues: BTreeMap<QueueId, QueueTables>,
     queue_names: BTreeMap<(RoomUid, QueueName), QueueNumber>,
     sessions: BTreeMap<(RoomUid, SessionId), SessionRecord>,
-    kept: BTreeMap<(RoomUid, SessionId), Vec<OutcomeRange>>,
+    kept: BTreeMap<(RoomUid, SessionId), Vec<StoredOutcomeRange>>,
     due: BTreeSet<(Timestamp, Vec<u8>)>,
     rooms: BTreeSet<RoomUid>,
     active: BTreeMap<RoomUid, RoomHeader>,
-    documents: BTreeMap<(RoomUid, DocumentNumber), DocumentHeader>,
+    documents: BTreeMap<(RoomUid, DocumentNumber), DocumentMetadata>,
     paths: BTreeMap<(RoomUid, DocumentPath), DocumentNumber>,
     clocks: BTreeSet<(RoomUid, DocumentNumber)>,
     versions: BTreeMap<(RoomUid, DocumentNumber), Vec<(Revision, VersionRecord)>>,
-    dropped: BTreeMap<(RoomUid, DocumentNumber), DroppedDocument>,
-    changes: BTreeMap<RoomUid, DocumentChanges>,
+    dropped: BTreeMap<(RoomUid, DocumentNumber), DeletedDocumentMarker>,
+    changes: BTreeMap<RoomUid, PathChangeSummary>,
     changed: BTreeMap<RoomUid, Vec<(Revision, ChangeRecord)>>,
-    logs: BTreeMap<RoomUid, MessageLog>,
+    logs: BTreeMap<RoomUid, MessageLogSummary>,
     messages: BTreeMap<RoomUid, Vec<(Revision, MessageRecord)>>,
     entries: BTreeMap<RoomUid, EntryTables>,
     requests: usize,
@@ -72,7 +72,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     for (room, header) in &seen.active {
         audit_queues(&seen, *room, header);
         audit_documents(&seen, *room, header);
-        audit_messages(&seen, *room, header, seen_clock);
+        audit_message_log(&seen, *room, header, seen_clock);
         if let Some(entries) = seen.entries.get(room) {
             entries.audit(tables, &keys, *room, header.revision, seen_clock);
         }
@@ -153,7 +153,7 @@ fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
         assert!(departed.values().is_sorted_by_key(|departure| departure.time));
         let first = departed.values().next().unwrap().time.plus_ms(FORMER_DOCUMENT_MS);
         assert!(due <= first.max(clock), "the oldest is remembered for too long");
-        former.extend(departed.iter().map(|(number, left)| keys.former_document(names, &left.path, *number)));
+        former.extend(departed.iter().map(|(number, left)| keys.former_document_key(names, &left.path, *number)));
     }
     assert_eq!(former, seen.former);
 }
@@ -215,7 +215,7 @@ fn audit_documents(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     assert!(changed.iter().all(|(revision, _)| *revision > changes.trimmed_to && *revision <= header.revision));
 }
 
-fn audit_messages(seen: &Seen, room: RoomUid, header: &RoomHeader, clock: Timestamp) {
+fn audit_message_log(seen: &Seen, room: RoomUid, header: &RoomHeader, clock: Timestamp) {
     let log = seen.logs.get(&room).copied().unwrap_or_default();
     let messages = seen.messages.get(&room).map_or(&[][..], |messages| messages);
     let bytes: u64 = messages.iter().map(|(_, record)| record.message.len() as u64).sum();
@@ -236,7 +236,7 @@ fn look(tables: &MemoryTables, keys: &Keys) -> Seen {
     for (key, value) in tables.dump() {
         match key[2] {
             1 => {
-                let (slot, _, _) = keys.parse_directory(&key).unwrap();
+                let (slot, _, _) = keys.parse_room_directory_key(&key).unwrap();
                 seen.rooms.insert(RoomUid { slot, number: RoomNumber::decode(value).unwrap() });
             }
             2 => collect_room_record(&mut seen, keys, &key, value),
@@ -270,10 +270,10 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         }
     } else if (0x20..0x30).contains(&tag) {
         collect_document_record(seen, keys, room, key, value);
-    } else if tag == Tag::MessageLog as u8 {
-        seen.logs.insert(room, MessageLog::decode(value).unwrap());
+    } else if tag == Tag::MessageLogSummary as u8 {
+        seen.logs.insert(room, MessageLogSummary::decode(value).unwrap());
     } else if tag == Tag::Message as u8 {
-        let revision = Keys::parse_revision(key).unwrap();
+        let revision = Keys::parse_trailing_revision(key).unwrap();
         seen.messages.entry(room).or_default().push((revision, MessageRecord::decode(value).unwrap()));
     } else if tag == Tag::QueueDirectory as u8 {
         let name = keys.parse_queue_name(key).unwrap();
@@ -290,7 +290,7 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         seen.entries.entry(room).or_default().collect_record(keys, key, value);
     } else if (0x30..0x40).contains(&tag) {
         let queue = (room, QueueNumber(u32::from_be_bytes(rest[..4].try_into().unwrap())));
-        let known = seen.queues.entry(queue).or_default().look_at(keys, queue, key, value);
+        let known = seen.queues.entry(queue).or_default().collect_queue_record(keys, queue, key, value);
         assert!(known, "unknown tag {tag}");
     }
 }
@@ -304,7 +304,7 @@ fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::B
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
         Some((names, _)) => {
             let departed = seen.departed.entry(names.clone()).or_default();
-            departed.insert(Keys::parse_item(rest).unwrap(), Departure::decode(value).unwrap());
+            departed.insert(Keys::parse_trailing_number(rest).unwrap(), Departure::decode(value).unwrap());
         }
         None => {
             seen.departures.insert(rest.to_vec(), Departures::decode(value).unwrap());
@@ -315,24 +315,24 @@ fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::B
 fn collect_document_record(seen: &mut Seen, keys: &Keys, room: RoomUid, key: &[u8], value: bytes::Bytes) {
     let (tag, rest) = keys.parse_room_data(key).unwrap();
     let number = || DocumentNumber(u32::from_be_bytes(rest[..4].try_into().unwrap()));
-    if tag == Tag::DocumentHeader as u8 {
-        seen.documents.insert((room, number()), DocumentHeader::decode(value).unwrap());
-    } else if tag == Tag::DocumentClock as u8 {
-        assert!(DocumentClock::decode(value).unwrap().0 > 0);
+    if tag == Tag::DocumentMetadata as u8 {
+        seen.documents.insert((room, number()), DocumentMetadata::decode(value).unwrap());
+    } else if tag == Tag::YjsClientClock as u8 {
+        assert!(YjsClientClock::decode(value).unwrap().0 > 0);
         seen.clocks.insert((room, number()));
     } else if tag == Tag::DocumentVersion as u8 {
-        let version = (Keys::parse_revision(key).unwrap(), VersionRecord::decode(value).unwrap());
+        let version = (Keys::parse_trailing_revision(key).unwrap(), VersionRecord::decode(value).unwrap());
         seen.versions.entry((room, number())).or_default().push(version);
     } else if tag == Tag::DocumentDirectory as u8 {
         let path = keys.parse_document_path(key).unwrap();
         seen.paths.insert((room, path), DocumentNumber::decode(value).unwrap());
     } else if tag == Tag::DocumentChange as u8 {
-        let revision = Keys::parse_revision(key).unwrap();
+        let revision = Keys::parse_trailing_revision(key).unwrap();
         seen.changed.entry(room).or_default().push((revision, ChangeRecord::decode(value).unwrap()));
-    } else if tag == Tag::DocumentChanges as u8 {
-        seen.changes.insert(room, DocumentChanges::decode(value).unwrap());
-    } else if tag == Tag::DroppedDocument as u8 {
-        seen.dropped.insert((room, number()), DroppedDocument::decode(value).unwrap());
+    } else if tag == Tag::PathChangeSummary as u8 {
+        seen.changes.insert(room, PathChangeSummary::decode(value).unwrap());
+    } else if tag == Tag::DeletedDocumentMarker as u8 {
+        seen.dropped.insert((room, number()), DeletedDocumentMarker::decode(value).unwrap());
     } else {
         panic!("unknown tag {tag}");
     }

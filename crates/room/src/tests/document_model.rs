@@ -217,16 +217,16 @@ fn swap(shard: &mut Shard, document: u8, share: u64) {
     let writes =
         store_compacted_document(&shard.tables, GROUP, ROOM, view.number, before.as_ref(), &base, Revision(upto))
             .unwrap();
-    shard.write_local(writes.expect("the guard holds"));
-    let base_read = read::document_base(&shard.tables, GROUP, ROOM, view.number).unwrap();
+    shard.apply_replica_local_writes(writes.expect("the guard holds"));
+    let base_read = read::compacted_document(&shard.tables, GROUP, ROOM, view.number).unwrap();
     assert_eq!(base_read.unwrap(), base);
 }
 
-fn sweep_all(shard: &mut Shard, limit: usize) {
+fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) {
     let mut after = None;
     loop {
         let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
-        shard.write_local(writes);
+        shard.apply_replica_local_writes(writes);
         after = next;
         if after.is_none() {
             return;
@@ -296,7 +296,7 @@ proptest! {
                     continue;
                 }
                 Step::Sweep(limit) => {
-                    sweep_all(&mut shard, limit);
+                    remove_local_data_of_deleted_documents(&mut shard, limit);
                     continue;
                 }
                 Step::Advance(limit) => {
@@ -311,7 +311,7 @@ proptest! {
         check(&shard, &model);
         // Check that cleaning up replica-local data removes only the data of deleted documents.
         shard.advance();
-        sweep_all(&mut shard, 7);
+        remove_local_data_of_deleted_documents(&mut shard, 7);
         check(&shard, &model);
         shard.wait_until_removed_documents_expire();
         prop_assert_eq!(shard.next_due(), None);

@@ -257,7 +257,7 @@ fn creating_a_document_over_the_room_limit_is_refused() {
 
     // The room keeps a limited history of document creations, renames and deletions. This test made two changes more
     // than the limit, so the room dropped the two oldest changes.
-    let trimmed_to = read::document_changes_trimmed_to(&shard.tables, GROUP, ROOM).unwrap();
+    let trimmed_to = read::newest_dropped_document_change(&shard.tables, GROUP, ROOM).unwrap();
     assert_eq!(trimmed_to, Revision(3));
     let kept = read::document_changes(&shard.tables, GROUP, ROOM, Revision(0), usize::MAX).unwrap();
     assert_eq!((kept.len() as u64, kept[0].revision), (MAX_DOCUMENT_CHANGES, Revision(4)));
@@ -289,7 +289,7 @@ fn document_creations_renames_and_deletions_are_stored_with_their_author() {
     let after = |after| read::document_changes(&shard.tables, GROUP, ROOM, Revision(after), 1).unwrap();
     assert_eq!(after(3)[0].revision, Revision(4));
     assert_eq!((after(5), after(u64::MAX)), (vec![], vec![]));
-    assert_eq!(read::document_changes_trimmed_to(&shard.tables, GROUP, ROOM), Ok(Revision(0)));
+    assert_eq!(read::newest_dropped_document_change(&shard.tables, GROUP, ROOM), Ok(Revision(0)));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn documents_changed_after_a_revision_are_listed_in_order_of_change() {
     }
     shard.run(push("a", &[(1, 1, 2)]));
     let changed = |after| {
-        let documents = read::documents_changed(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
+        let documents = read::documents_changed_after(&shard.tables, GROUP, ROOM, Revision(after)).unwrap();
         documents.into_iter().map(|view| (view.path.to_string(), view.revision.0)).collect::<Vec<_>>()
     };
     let named = |documents: &[(&str, u64)]| documents.iter().map(|(p, r)| ((*p).to_owned(), *r)).collect::<Vec<_>>();

@@ -100,7 +100,7 @@ fn yjs_client_ids_below_1000_do_not_identify_a_copy_of_a_deleted_document() {
         "all that it shares with the new document is the template"
     );
     shard.run(delete_document("d"));
-    assert_eq!(former_documents(&shard), 1, "nothing is remembered of the template");
+    assert_eq!(count_removed_document_records(&shard), 1, "nothing is remembered of the template");
     audit(&shard.tables);
 }
 
@@ -148,7 +148,7 @@ fn room_purge_at_feature_level_1_does_not_limit_the_documents_per_step() {
 }
 
 /// Returns the number of stored records of deleted or renamed documents.
-fn former_documents(shard: &Shard) -> usize {
+fn count_removed_document_records(shard: &Shard) -> usize {
     shard.tables.dump().keys().filter(|key| key[2] == 7).count()
 }
 
@@ -162,7 +162,7 @@ fn room_purge_handles_one_document_per_step_if_each_has_many_yjs_clients() {
     shard.run(delete_room());
     for remembered in 1..=3 {
         assert_eq!(shard.run(advance(512)), Outcome::Advanced { more: true });
-        assert_eq!(former_documents(&shard), remembered);
+        assert_eq!(count_removed_document_records(&shard), remembered);
     }
     shard.advance();
     audit(&shard.tables);
@@ -176,14 +176,14 @@ fn room_remembers_a_limited_number_of_deleted_documents_per_path() {
         shard.run(delete_document("d"));
         shard.wait(1);
     }
-    assert_eq!(former_documents(&shard), 64);
+    assert_eq!(count_removed_document_records(&shard), 64);
     assert!(
         is_copy_of_removed_document(&shard, "d", &[1_099]) && !is_copy_of_removed_document(&shard, "d", &[1_000]),
         "the newest are remembered"
     );
     audit(&shard.tables);
     shard.wait_until_removed_documents_expire();
-    assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
+    assert_eq!((count_removed_document_records(&shard), shard.next_due()), (0, None));
 }
 
 /// Returns a shard in which `count` documents were created and deleted. The documents are `d/1000`, `d/1001` and so on,
@@ -204,7 +204,7 @@ fn shard_with_deleted_documents(count: u64) -> Shard {
 #[test]
 fn room_remembers_a_limited_number_of_deleted_documents_in_total() {
     let mut shard = shard_with_deleted_documents(10_500);
-    assert_eq!(former_documents(&shard), 10_000);
+    assert_eq!(count_removed_document_records(&shard), 10_000);
     assert!(
         is_copy_of_removed_document(&shard, "d/1500", &[1_500])
             && !is_copy_of_removed_document(&shard, "d/1499", &[1_499]),
@@ -215,10 +215,10 @@ fn room_remembers_a_limited_number_of_deleted_documents_in_total() {
     // expired, but the records of these 250 have not.
     shard.wait(FORMER_DOCUMENT_MS - 2);
     shard.advance();
-    assert_eq!(former_documents(&shard), 250, "those that were deleted last");
+    assert_eq!(count_removed_document_records(&shard), 250, "those that were deleted last");
     audit(&shard.tables);
     shard.wait_until_removed_documents_expire();
-    assert_eq!((former_documents(&shard), shard.next_due()), (0, None));
+    assert_eq!((count_removed_document_records(&shard), shard.next_due()), (0, None));
 }
 
 #[test]

@@ -137,7 +137,7 @@ impl Shard {
     }
 
     /// Applies the writes that document compaction or cleanup ([`crate::local`]) returned.
-    pub fn write_local(&mut self, writes: Writes) {
+    pub fn apply_replica_local_writes(&mut self, writes: Writes) {
         let local = Keys::new(GROUP).all_replica_local_keys();
         assert!(writes.iter().all(|(key, _)| local.contains(key)), "a local write outside its class");
         self.tables.write(writes);

@@ -5,7 +5,7 @@ use conclave_types::{DocumentNumber, Revision, Timestamp};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::local::{LocalHeader, store_compacted_document, sweep};
+use crate::local::{DocumentCompactionState, store_compacted_document, sweep};
 use crate::{Batch, TableReads, read};
 
 const DOCUMENT: DocumentNumber = DocumentNumber(1);
@@ -19,12 +19,12 @@ fn shard_with_updates(updates: u64) -> Shard {
     shard
 }
 
-fn header(shard: &Shard) -> Option<LocalHeader> {
+fn header(shard: &Shard) -> Option<DocumentCompactionState> {
     read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
 }
 
 fn base(shard: &Shard) -> Option<Bytes> {
-    read::document_base(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
+    read::compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap()
 }
 
 fn kept(shard: &Shard) -> Vec<u64> {
@@ -36,14 +36,19 @@ fn kept(shard: &Shard) -> Vec<u64> {
 /// compaction state as the expected state. Returns true if the shard accepted the result.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
-    store_compaction_if_state_is(shard, expected.as_ref(), base, upto)
+    store_compaction_expecting_state(shard, expected.as_ref(), base, upto)
 }
 
-fn store_compaction_if_state_is(shard: &mut Shard, expected: Option<&LocalHeader>, base: &[u8], upto: u64) -> bool {
+fn store_compaction_expecting_state(
+    shard: &mut Shard,
+    expected: Option<&DocumentCompactionState>,
+    base: &[u8],
+    upto: u64,
+) -> bool {
     let writes =
         store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, expected, base, Revision(upto)).unwrap();
     let swapped = writes.is_some();
-    shard.write_local(writes.unwrap_or_default());
+    shard.apply_replica_local_writes(writes.unwrap_or_default());
     swapped
 }
 
@@ -54,7 +59,13 @@ fn updates_merged_by_a_compaction_stay_stored_until_the_next_compaction() {
     assert!(swap(&mut shard, b"first", 4));
     assert_eq!(
         header(&shard),
-        Some(LocalHeader { base_revision: Revision(4), kept_from: Revision(0), base_bytes: 5, updates: 3, bytes: 3 })
+        Some(DocumentCompactionState {
+            base_revision: Revision(4),
+            kept_from: Revision(0),
+            base_bytes: 5,
+            updates: 3,
+            bytes: 3
+        })
     );
     assert_eq!((base(&shard), kept(&shard)), (Some("first".into()), vec![2, 3, 4, 5, 6, 7]));
 
@@ -79,7 +90,7 @@ fn compacted_document_spanning_several_chunks_round_trips() {
         large.truncate(length);
         assert!(swap(&mut shard, &large, 2));
         assert_eq!(base(&shard).unwrap(), large);
-        let chunks = crate::keys::Keys::new(GROUP).base_chunks_from(ROOM, DOCUMENT, 0);
+        let chunks = crate::keys::Keys::new(GROUP).compacted_document_key_range_from(ROOM, DOCUMENT, 0);
         assert_eq!(shard.tables.scan(&chunks.start, &chunks.end).count(), length.div_ceil(1 << 16));
     }
 }
@@ -90,10 +101,10 @@ fn compaction_result_based_on_stale_state_is_refused() {
     assert!(!swap(&mut shard, b"x", 5), "beyond the document");
     assert!(swap(&mut shard, b"first", 3));
     let first = header(&shard);
-    assert!(!store_compaction_if_state_is(&mut shard, None, b"x", 4), "another base came first");
+    assert!(!store_compaction_expecting_state(&mut shard, None, b"x", 4), "another base came first");
     assert!(!swap(&mut shard, b"x", 2), "older than the present one");
     assert!(swap(&mut shard, b"second", 4));
-    assert!(!store_compaction_if_state_is(&mut shard, first.as_ref(), b"x", 4));
+    assert!(!store_compaction_expecting_state(&mut shard, first.as_ref(), b"x", 4));
     assert_eq!(base(&shard).unwrap(), "second");
     shard.run(delete_document("d"));
     assert!(!swap(&mut shard, b"x", 4), "the document is gone");
@@ -110,12 +121,12 @@ fn document_compaction_does_not_count_a_rename_as_an_update() {
     assert_eq!(header(&shard).unwrap().updates, 2);
 }
 
-fn sweep_all(shard: &mut Shard, limit: usize) -> usize {
+fn remove_local_data_of_deleted_documents(shard: &mut Shard, limit: usize) -> usize {
     let (mut after, mut steps) = (None, 0);
     loop {
         let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
         assert!(writes.len() <= limit.max(1) && writes.iter().all(|(_, value)| value.is_none()));
-        shard.write_local(writes);
+        shard.apply_replica_local_writes(writes);
         steps += 1;
         assert!(steps < 1_000, "the sweep makes no progress");
         match next {
@@ -125,7 +136,7 @@ fn sweep_all(shard: &mut Shard, limit: usize) -> usize {
     }
 }
 
-fn local_keys(shard: &Shard) -> usize {
+fn count_replica_local_keys(shard: &Shard) -> usize {
     let all = crate::keys::Keys::new(GROUP).all_replica_local_keys();
     shard.tables.scan(&all.start, &all.end).count()
 }
@@ -138,15 +149,15 @@ fn replica_cleanup_removes_the_data_of_deleted_documents_only() {
         for document in ["b", "c", "e"] {
             shard.run(push(document, &[(1, 0, 1)]));
         }
-        assert_eq!(local_keys(&shard), 5 + 2 + 1 + 3);
+        assert_eq!(count_replica_local_keys(&shard), 5 + 2 + 1 + 3);
         let before = shard.tables.dump();
-        sweep_all(&mut shard, limit);
+        remove_local_data_of_deleted_documents(&mut shard, limit);
         assert_eq!(shard.tables.dump(), before, "nothing was deleted");
         shard.run(delete_document("d"));
         shard.run(delete_document("c"));
-        let steps = sweep_all(&mut shard, limit);
+        let steps = remove_local_data_of_deleted_documents(&mut shard, limit);
         assert!(limit > 3 || steps > 2, "{steps} steps of {limit}");
-        assert_eq!(local_keys(&shard), 2);
+        assert_eq!(count_replica_local_keys(&shard), 2);
         assert_eq!((kept(&shard), header(&shard)), (vec![], None));
     }
 }
@@ -157,8 +168,8 @@ fn replica_cleanup_removes_the_documents_of_a_purged_room() {
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
     shard.advance();
-    assert_eq!(local_keys(&shard), 7, "a purge does not touch it");
-    sweep_all(&mut shard, 4);
+    assert_eq!(count_replica_local_keys(&shard), 7, "a purge does not touch it");
+    remove_local_data_of_deleted_documents(&mut shard, 4);
     assert_eq!(shard.tables.dump().len(), 1, "only the shard's header is left");
 }
 
@@ -167,8 +178,8 @@ fn replica_cleanup_removes_the_documents_of_a_room_that_is_being_deleted() {
     let mut shard = shard_with_updates(5);
     swap(&mut shard, b"base", 3);
     shard.run(delete_room());
-    sweep_all(&mut shard, 4);
-    assert_eq!(local_keys(&shard), 0);
+    remove_local_data_of_deleted_documents(&mut shard, 4);
+    assert_eq!(count_replica_local_keys(&shard), 0);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{MessageLogView, MessageRetention, Outcome, Refusal, read};
 
 const SECOND: u64 = 1_000;
 
-fn retention_of_max_messages(max_messages: u64) -> MessageRetention {
+fn retention_with_max_messages(max_messages: u64) -> MessageRetention {
     MessageRetention { max_messages, ..MessageRetention::default() }
 }
 
@@ -58,7 +58,7 @@ fn messages_can_be_read_starting_at_any_revision() {
 #[test]
 fn message_log_is_trimmed_to_its_count_limit() {
     let mut shard = Shard::with_room();
-    shard.run(retain(retention_of_max_messages(2)));
+    shard.run(retain(retention_with_max_messages(2)));
     for text in ["a", "b", "c"] {
         shard.run(post(text));
     }
@@ -118,7 +118,7 @@ fn messages_over_the_age_limit_are_trimmed() {
 #[test]
 fn exceeding_the_message_count_limit_moves_the_trim_timer_earlier() {
     let mut shard = Shard::with_room();
-    shard.run(retain(MessageRetention { max_age_ms: Some(60 * MINUTE), ..retention_of_max_messages(1) }));
+    shard.run(retain(MessageRetention { max_age_ms: Some(60 * MINUTE), ..retention_with_max_messages(1) }));
     shard.run(post("a"));
     assert_eq!(shard.next_due(), Some(START + 60 * MINUTE));
     shard.run(post("b"));
@@ -135,7 +135,7 @@ fn lowering_retention_trims_the_log_incrementally() {
     for _ in 0..10 {
         shard.entry((0..120).map(|_| post("x").into()).collect());
     }
-    shard.run(retain(retention_of_max_messages(10)));
+    shard.run(retain(retention_with_max_messages(10)));
     shard.wait(SECOND);
     assert_eq!(shard.run(advance(2_000)), Outcome::Advanced { more: true });
     assert_eq!((log(&shard).count, messages(&shard, 0).len()), (1_200 - 512, 1_200 - 512));
@@ -148,11 +148,11 @@ fn lowering_retention_trims_the_log_incrementally() {
 #[test]
 fn raising_the_retention_limits_cancels_the_scheduled_deletion_of_old_messages() {
     let mut shard = Shard::with_room();
-    shard.run(retain(retention_of_max_messages(1)));
+    shard.run(retain(retention_with_max_messages(1)));
     shard.entry(vec![post("a").into(), post("b").into()]);
-    shard.run(retain(retention_of_max_messages(2)));
+    shard.run(retain(retention_with_max_messages(2)));
     assert_eq!(shard.next_due(), None);
-    assert_eq!(read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap().retention, retention_of_max_messages(2));
+    assert_eq!(read::room(&shard.tables, GROUP, ROOM).unwrap().unwrap().retention, retention_with_max_messages(2));
     shard.wait(SECOND);
     shard.advance();
     assert_eq!(log(&shard).count, 2);
@@ -162,7 +162,7 @@ fn raising_the_retention_limits_cancels_the_scheduled_deletion_of_old_messages()
 #[test]
 fn deleting_a_room_removes_its_message_log() {
     let mut shard = Shard::with_room();
-    shard.run(retain(MessageRetention { max_age_ms: Some(MINUTE), ..retention_of_max_messages(1) }));
+    shard.run(retain(MessageRetention { max_age_ms: Some(MINUTE), ..retention_with_max_messages(1) }));
     shard.entry(vec![post("a").into(), post("b").into()]);
     shard.run(delete_room());
     assert_eq!(shard.run(post("c")), Outcome::Refused(Refusal::RoomNotFound));

@@ -15,11 +15,11 @@ use super::harness::*;
 use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber};
 use crate::operation::LeaseItems;
-use crate::queue::{AckedBlock, QueueHeader, block_of};
+use crate::queue::{AckedBlock, QueueHeader, ack_block_number_of_item};
 use crate::read::{self, ItemStatus, ItemView};
 use crate::{
-    Effect, ItemOptions, NotBefore, Operation, Outcome, Overflow, QueueState, Receiver, SettingsPatch, StreamEvent,
-    TableReads,
+    ConsumerStreamEvent, Effect, ItemOptions, NotBefore, Operation, Outcome, Overflow, QueueState, Receiver,
+    SettingsPatch, TableReads,
 };
 
 use plain::{Model, Receive, STREAM, Settlement};
@@ -27,8 +27,12 @@ use plain::{Model, Receive, STREAM, Settlement};
 /// Names of the queues in the test. `graves` can be configured as the dead-letter queue of the other queues.
 const QUEUES: [&str; 4] = ["graves", "jobs", "other", "jobs.dead"];
 const CONSUMERS: [&str; 2] = ["a", "b"];
-const EVENTS: [StreamEvent; 4] =
-    [StreamEvent::Disconnected, StreamEvent::Disconnected, StreamEvent::Started, StreamEvent::Resumed];
+const EVENTS: [ConsumerStreamEvent; 4] = [
+    ConsumerStreamEvent::Disconnected,
+    ConsumerStreamEvent::Disconnected,
+    ConsumerStreamEvent::Started,
+    ConsumerStreamEvent::Resumed,
+];
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -42,7 +46,7 @@ enum Step {
         forged: Option<(u64, u32)>,
     },
     /// Tells the queue that the client of a streaming consumer started, resumed or disconnected.
-    StreamEvent(&'static str, StreamEvent),
+    ConsumerStreamEvent(&'static str, ConsumerStreamEvent),
     Cancel(Vec<u64>),
     Move {
         to: Option<&'static str>,
@@ -166,7 +170,7 @@ fn step(scenario: Scenario) -> impl Strategy<Value = Step> {
         7 => receive().prop_map(Step::Lease),
         7 => (how, picks, forged).prop_map(|(how, picks, forged)| Step::Settle { how, picks, forged }),
         2 => (select(&CONSUMERS[..]), select(&EVENTS[..]))
-            .prop_map(|(consumer, event)| Step::StreamEvent(consumer, event)),
+            .prop_map(|(consumer, event)| Step::ConsumerStreamEvent(consumer, event)),
         1 => prop::collection::vec(1..20u64, 1..4).prop_map(Step::Cancel),
         weight(1, 3) => (to, 1..5u32).prop_map(|(to, most)| Step::Move { to, most }),
         1 => (1..6u32).prop_map(Step::Purge),
@@ -301,18 +305,18 @@ impl ShardAndModel {
             }
             Step::Advance(limit) => self.advance(limit).0,
             Step::Send(options) => {
-                let bodies: Vec<String> = options.iter().map(|_| self.next_body()).collect();
+                let bodies: Vec<String> = options.iter().map(|_| self.next_unique_item_body()).collect();
                 let items: Vec<_> = bodies.iter().map(String::as_str).zip(options).collect();
                 let plain = items.iter().map(|(body, options)| (Bytes::from(body.to_string()), options.clone()));
                 let expected = self.plain.send(name, &plain.collect::<Vec<_>>());
                 if let Outcome::Sent { duplicates, .. } = &expected {
                     self.items += items.len() - duplicates.len();
                 }
-                self.expect(on(name, send_each(&items)), expected)
+                self.expect(on(name, send_with_options_per_item(&items)), expected)
             }
             Step::Lease(receive) => self.lease(name, &receive),
             Step::Settle { how, picks, forged } => self.settle(name, &how, &picks, forged),
-            Step::StreamEvent(consumer, event) => {
+            Step::ConsumerStreamEvent(consumer, event) => {
                 let expected = self.plain.record_stream_event(name, consumer, event);
                 self.expect(on(name, stream_event(consumer, event)), expected)
             }
@@ -342,7 +346,7 @@ impl ShardAndModel {
         }
     }
 
-    fn next_body(&mut self) -> String {
+    fn next_unique_item_body(&mut self) -> String {
         self.bodies += 1;
         format!("item {}", self.bodies)
     }
@@ -410,8 +414,8 @@ impl ShardAndModel {
             let number = tables.get(&keys.queue_directory(ROOM, &name.parse().unwrap())).unwrap().unwrap();
             let number = QueueNumber::decode(number).unwrap();
             let is_remembered = |item| {
-                let block = tables.get(&keys.acked(ROOM, number, block_of(item))).unwrap();
-                block.is_some_and(|block| AckedBlock::decode(block).unwrap().attempt_of(item).is_some())
+                let block = tables.get(&keys.acked(ROOM, number, ack_block_number_of_item(item))).unwrap();
+                block.is_some_and(|block| AckedBlock::decode(block).unwrap().acked_attempt_of_item(item).is_some())
             };
             self.plain.sync_expired_acks_from_shard(&name, is_remembered);
             let header = tables.get(&keys.queue_header(ROOM, number)).unwrap().unwrap();
@@ -422,7 +426,7 @@ impl ShardAndModel {
         (applied.effects, is_done)
     }
 
-    fn advance_fully(&mut self) {
+    fn run_all_due_timers(&mut self) {
         while !self.advance(512).1 {}
         self.compare();
     }
@@ -434,7 +438,7 @@ impl ShardAndModel {
         // redelivery delay.
         for _ in 0..2 {
             self.run("jobs", Step::Wait(20 * MINUTE));
-            self.advance_fully();
+            self.run_all_due_timers();
         }
         let open = SettingsPatch {
             state: Some(QueueState::Active),
@@ -461,7 +465,7 @@ impl ShardAndModel {
         // Check that the queues' remaining records, such as remembered acks and message ids, expire and leave no timer
         // behind.
         self.run("jobs", Step::Wait(20 * MINUTE));
-        self.advance_fully();
+        self.run_all_due_timers();
         assert_eq!(self.shard.next_due(), None);
     }
 }

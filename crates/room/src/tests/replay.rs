@@ -26,8 +26,8 @@ use crate::queue::QueueHeader;
 use crate::queue::pack::{Bodies, Pack};
 use crate::session::SessionRecord;
 use crate::{
-    Batch, Command, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Outcome, Overflow, QueueState,
-    Receiver, SettingsPatch, StreamEvent, Warm, read,
+    Batch, Command, ConsumerStreamEvent, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Outcome,
+    Overflow, QueueState, Receiver, SettingsPatch, Warm, read,
 };
 
 fn command() -> impl Strategy<Value = Command> {
@@ -41,13 +41,13 @@ fn command() -> impl Strategy<Value = Command> {
             retention: None,
             expected_etag,
         })),
-        6 => (room(), 1..4usize).prop_map(|(room, count)| in_room(send(&vec!["body"; count]), room)),
+        6 => (room(), 1..4usize).prop_map(|(room, count)| operation_in_room(send(&vec!["body"; count]), room)),
         4 => (room(), 1..4u32, 1..2_000u64, 1..3u64, any::<bool>()).prop_map(|(room, most, lease_ms, sequence, again)| {
             let receiver = Receiver::Session { session: SESSION, sequence: Sequence(sequence) };
-            in_room(lease_command_for_receiver(most, receiver, again, lease_ms), room)
+            operation_in_room(lease_command_for_receiver(most, receiver, again, lease_ms), room)
         }),
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
-            .prop_map(|(room, deliveries)| in_room(ack(&deliveries), room)),
+            .prop_map(|(room, deliveries)| operation_in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
         // Give `Advance` a work limit that it never reaches. Purging a room counts each key of stored outcomes as work,
         // and there is one such key per log entry. With a lower limit, different splits into log entries would stop the
@@ -93,10 +93,14 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
     );
     let name = prop::sample::select(vec!["jobs", "jobs", "other", "jobs.dead"]);
     let consumer = || prop::sample::select(vec!["a", "b"]);
-    let event = prop::sample::select(vec![StreamEvent::Started, StreamEvent::Resumed, StreamEvent::Disconnected]);
+    let event = prop::sample::select(vec![
+        ConsumerStreamEvent::Started,
+        ConsumerStreamEvent::Resumed,
+        ConsumerStreamEvent::Disconnected,
+    ]);
     let operation = prop_oneof![
         6 => prop::collection::vec(options, 1..4)
-            .prop_map(|options| send_each(&options.into_iter().map(|options| ("body", options)).collect::<Vec<_>>())),
+            .prop_map(|options| send_with_options_per_item(&options.into_iter().map(|options| ("body", options)).collect::<Vec<_>>())),
         4 => (1..4u32, consumer(), 0..3u32)
             .prop_map(|(most, consumer, window)| lease_command_for_consumer(consumer, most, window)),
         3 => (1..4u32, consumer(), 1..4u32)
@@ -133,12 +137,12 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
     let operation = prop_oneof![
         30 => bodies(),
         3 => bodies().prop_map(|send| on("other", send)),
-        2 => Just(send_with(&["body"], || ItemOptions { priority: 9, ..ItemOptions::default() })),
+        2 => Just(send_with_same_options(&["body"], || ItemOptions { priority: 9, ..ItemOptions::default() })),
         2 => Just(lease(4)),
         2 => patch.prop_map(configure),
         1 => Just(configure(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })),
         2 => Just(configure(SettingsPatch { max_items: Some(1_000), max_bytes: Some(0), ..SettingsPatch::default() })),
-        1 => bodies().prop_map(|send| in_room(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
+        1 => bodies().prop_map(|send| operation_in_room(send, RoomUid { slot: SLOT, number: RoomNumber(2) })),
         1 => Just(Operation::DeleteRoom(DeleteRoom { room: ROOM, expected_etag: None })),
     ];
     let frame = (0..8u8, 0..12u8, 0..12u64, 0..6u64, any::<bool>(), operation);
@@ -152,7 +156,8 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
                 let sequence = if step < 10 { last[session] + 1 } else { (last[session] + 2 * (step - 10)).max(1) };
                 last[session] = last[session].max(sequence);
                 let attachment = [1, 1, 2][usize::from(other.saturating_sub(9))];
-                let mut command = frame_on_stream(attachment, sequence, sequence.saturating_sub(lag), operation);
+                let mut command =
+                    frame_with_stream_number(attachment, sequence, sequence.saturating_sub(lag), operation);
                 if let Origin::Session(frame) = &mut command.origin {
                     frame.session = SessionId([session as u8; 16]);
                     if other == 1 {
@@ -186,13 +191,13 @@ fn document_operation() -> impl Strategy<Value = Operation> {
         1 => (name(), name()).prop_map(|(from, to)| rename_document(from, to)),
         1 => name().prop_map(delete_document),
         1 => name().prop_map(|name| save(name, "label")),
-        1 => name().prop_map(|name| save_automatically(name, 1 << 28)),
+        1 => name().prop_map(|name| save_automatic_version(name, 1 << 28)),
         1 => (name(), 2..40u64).prop_map(|(name, version)| delete_version(name, version)),
     ]
 }
 
 fn in_random_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<Value = Operation> {
-    (operation, room()).prop_map(|(operation, room)| in_room(operation, room))
+    (operation, room()).prop_map(|(operation, room)| operation_in_room(operation, room))
 }
 
 /// Local maintenance that a replica performs between two batches.
@@ -246,7 +251,7 @@ fn room() -> impl Strategy<Value = RoomUid> {
     (1..4u64).prop_map(|number| RoomUid { slot: SLOT, number: RoomNumber(number) })
 }
 
-fn in_room(mut operation: Operation, room: RoomUid) -> Operation {
+fn operation_in_room(mut operation: Operation, room: RoomUid) -> Operation {
     set_room(&mut operation, room);
     operation
 }
@@ -256,7 +261,7 @@ fn origin() -> impl Strategy<Value = Origin> {
         2 => Just(Origin::Host),
         1 => (0..4u8).prop_map(|id| request(&id.to_string(), lease(0)).origin),
         4 => (0..2u8, 1..3u64, 1..30u64, 0..20u64).prop_map(|(session, attachment, sequence, acknowledged)| {
-            let mut origin = frame_on_stream(attachment, sequence, acknowledged, lease(0)).origin;
+            let mut origin = frame_with_stream_number(attachment, sequence, acknowledged, lease(0)).origin;
             if let Origin::Session(frame) = &mut origin {
                 frame.session = SessionId([session; 16]);
             }
@@ -366,11 +371,13 @@ fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, By
             apart.insert(key.clone(), value.clone());
             continue;
         }
-        let (prefix, first) = (&key[..key.len() - 8], Keys::parse_item(key).unwrap());
+        let (prefix, first) = (&key[..key.len() - 8], Keys::parse_trailing_number(key).unwrap());
         let (pack, bodies_key) = (Pack::decode(value.clone()).unwrap(), bodies_key_of_pack(key));
         let bodies = Bodies::decode(dump[&bodies_key].clone()).unwrap();
         for place in pack.fresh.with(pack.leased()).iter() {
-            let lease = pack.lease_of(place).map(|lease| pack.leases[lease].in_flight(pack.sizes[place as usize]));
+            let lease = pack
+                .index_of_lease_holding_item(place)
+                .map(|lease| pack.leases[lease].in_flight(pack.sizes[place as usize]));
             let lease = lease.map_or_else(Bytes::new, |in_flight| in_flight.encode());
             let own = [prefix, &(first + u64::from(place)).to_be_bytes()].concat();
             apart.insert(own, [bodies.item(place).unwrap().encode(), lease].concat().into());

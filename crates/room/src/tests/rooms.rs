@@ -4,8 +4,8 @@ use super::audit::audit;
 use super::harness::*;
 use crate::operation::{
     AckDeliveries, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion, DeleteDocument, DeleteQueue,
-    DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems, NackDeliveries, PostMessage, PurgeItems,
-    PushUpdate, RecordStreamEvent, RenameDocument, SendItems, SendRun, UpdateRoom, UpdateStateLimits,
+    DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage,
+    PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
 };
 use crate::{Effect, Operation, Outcome, Receiver, Refusal, RoomState, read};
 
@@ -86,7 +86,7 @@ fn purged_room_leaves_no_keys() {
     shard.run(create_room("room"));
     for index in 1..=900 {
         let mut command = frame(index, 0, send(&["a", "b"]));
-        in_room(&mut command, room);
+        redirect_command_to_room(&mut command, room);
         shard.run(command);
     }
     let mut taken = lease_command_for_receiver(100, Receiver::Unnamed, false, 5_000);
@@ -141,7 +141,7 @@ fn purging_large_rooms_does_not_delay_lease_expiry_in_other_rooms() {
         let room = RoomUid { slot: SLOT, number: RoomNumber(number) };
         shard.run(create_room("large"));
         for _ in 0..20 {
-            let mut many = send_with(&["x"; 128], || priority(1));
+            let mut many = send_with_same_options(&["x"; 128], || priority(1));
             set_room(&mut many, room);
             shard.run(many);
         }
@@ -187,7 +187,7 @@ fn rooms_of_one_project_are_listed_in_pages() {
 pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
     match operation {
         Operation::SendItems(SendItems { room, .. })
-        | Operation::SendRun(SendRun { room, .. })
+        | Operation::MergedSends(MergedSends { room, .. })
         | Operation::LeaseItems(LeaseItems { room, .. })
         | Operation::AckDeliveries(AckDeliveries { room, .. })
         | Operation::NackDeliveries(NackDeliveries { room, .. })
@@ -213,7 +213,7 @@ pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
     }
 }
 
-fn in_room(command: &mut crate::Command, uid: RoomUid) {
+fn redirect_command_to_room(command: &mut crate::Command, uid: RoomUid) {
     if let crate::Origin::Session(frame) = &mut command.origin {
         frame.room = uid;
     }

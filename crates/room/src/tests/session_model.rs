@@ -32,7 +32,7 @@ fn command(step: &Step, now: u64) -> Command {
     match *step {
         Step::Attach { presented } => attach(presented, now, true).into(),
         Step::Frame { attachment, sequence, acknowledged } => {
-            frame_on_stream(attachment, sequence, acknowledged, send(&[&sequence.to_string()]))
+            frame_with_stream_number(attachment, sequence, acknowledged, send(&[&sequence.to_string()]))
         }
         Step::EndOfEntry | Step::Wait(_) => panic!("not a command"),
     }

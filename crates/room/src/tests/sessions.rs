@@ -76,16 +76,16 @@ fn stored_outcomes_are_limited_for_a_client_that_never_acknowledges() {
 #[test]
 fn frames_of_an_old_stream_are_refused_after_the_session_resumes() {
     let mut shard = Shard::with_room();
-    shard.run(frame_on_stream(1, 1, 0, send(&["a"])));
+    shard.run(frame_with_stream_number(1, 1, 0, send(&["a"])));
     let applied = shard.entry(vec![attach(1, START, true).into()]);
     assert_eq!(applied.outcomes, [attached(2)]);
     let attachment = AttachmentNumber(2);
     assert_eq!(applied.effects, [Effect::SessionAttached { room: ROOM, session: SESSION, attachment }]);
     let before = shard.tables.dump();
-    assert_eq!(shard.run(frame_on_stream(1, 2, 0, send(&["b"]))), SUPERSEDED);
-    assert_eq!(shard.run(frame_on_stream(1, 1, 0, send(&["a"]))), SUPERSEDED);
+    assert_eq!(shard.run(frame_with_stream_number(1, 2, 0, send(&["b"]))), SUPERSEDED);
+    assert_eq!(shard.run(frame_with_stream_number(1, 1, 0, send(&["a"]))), SUPERSEDED);
     assert_eq!(shard.tables.dump(), before);
-    assert!(matches!(shard.run(frame_on_stream(2, 2, 0, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
+    assert!(matches!(shard.run(frame_with_stream_number(2, 2, 0, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
     assert_eq!(shard.run(attach(1, START, true)), SUPERSEDED);
     assert_eq!(shard.run(attach(2, START, false)), attached(3));
 }
@@ -93,11 +93,11 @@ fn frames_of_an_old_stream_are_refused_after_the_session_resumes() {
 #[test]
 fn resume_token_still_works_if_the_welcome_reply_was_lost() {
     let mut shard = Shard::with_room();
-    shard.run(frame_on_stream(1, 1, 0, send(&["a"])));
+    shard.run(frame_with_stream_number(1, 1, 0, send(&["a"])));
     assert_eq!(shard.run(attach(1, START, true)), attached(2));
     assert_eq!(shard.run(attach(1, START, true)), attached(3));
-    assert_eq!(shard.run(frame_on_stream(2, 2, 0, send(&["b"]))), SUPERSEDED);
-    assert!(matches!(shard.run(frame_on_stream(3, 2, 0, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
+    assert_eq!(shard.run(frame_with_stream_number(2, 2, 0, send(&["b"]))), SUPERSEDED);
+    assert!(matches!(shard.run(frame_with_stream_number(3, 2, 0, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
     assert_eq!(shard.run(attach(2, START, true)), SUPERSEDED);
 }
 
@@ -126,8 +126,8 @@ fn resuming_a_session_without_a_stored_record_blocks_frames_of_its_old_stream() 
     let mut shard = Shard::with_room();
     shard.wait(MINUTE);
     assert_eq!(shard.run(attach(1, START, true)), attached(2));
-    assert_eq!(shard.run(frame_on_stream(1, 1, 0, send(&["a"]))), SUPERSEDED);
-    assert!(matches!(shard.run(frame_on_stream(2, 1, 0, send(&["a"]))), Outcome::Sent { first_item: 1, .. }));
+    assert_eq!(shard.run(frame_with_stream_number(1, 1, 0, send(&["a"]))), SUPERSEDED);
+    assert!(matches!(shard.run(frame_with_stream_number(2, 1, 0, send(&["a"]))), Outcome::Sent { first_item: 1, .. }));
     audit(&shard.tables);
 }
 
@@ -156,7 +156,7 @@ fn sending_frames_or_resuming_keeps_a_session_from_expiring() {
         audit(&shard.tables);
         assert!(shard.next_due().is_some_and(|due| due <= shard.now + 10 * MINUTE), "step {step}");
     }
-    assert!(matches!(shard.run(frame_on_stream(2, 2, 1, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
+    assert!(matches!(shard.run(frame_with_stream_number(2, 2, 1, send(&["b"]))), Outcome::Sent { first_item: 2, .. }));
     shard.wait(20 * MINUTE);
     shard.advance();
     shard.advance();
@@ -173,7 +173,7 @@ fn session_can_be_resumed_for_ten_minutes_after_its_resume_token_was_issued() {
     shard.wait(10 * MINUTE - 1);
     shard.advance();
     assert_eq!(shard.run(attach(2, issued, true)), attached(3), "the record is there");
-    assert_eq!(shard.run(frame_on_stream(3, 1, 0, send(&["a"]))), sent(1, 2));
+    assert_eq!(shard.run(frame_with_stream_number(3, 1, 0, send(&["a"]))), sent(1, 2));
 }
 
 #[test]

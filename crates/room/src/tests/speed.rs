@@ -5,9 +5,9 @@ use conclave_types::{FeatureLevel, Timestamp};
 
 use super::audit::audit;
 use super::harness::*;
-use crate::{Batch, Command, SettingsPatch, StreamEvent, Writes, read};
+use crate::{Batch, Command, ConsumerStreamEvent, SettingsPatch, Writes, read};
 
-fn writes_of(shard: &mut Shard, commands: Vec<Command>) -> Writes {
+fn apply_and_return_writes(shard: &mut Shard, commands: Vec<Command>) -> Writes {
     let mut batch = Batch::new(GROUP, &shard.tables, std::mem::take(&mut shard.warm)).unwrap();
     batch.apply(stamp(shard.now), commands).unwrap();
     let (writes, warm) = batch.finish();
@@ -21,12 +21,12 @@ fn sends_leases_and_acks_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(send(&["first"]));
     let sends = (1..=256).map(|sequence| frame(sequence, 0, send(&["x"]))).collect();
-    let sent = writes_of(&mut shard, sends).len();
+    let sent = apply_and_return_writes(&mut shard, sends).len();
     assert!(sent <= 2 * 2 + 8, "{sent} writes for 256 sends");
 
-    let leased = writes_of(&mut shard, vec![lease(128).into(), lease(128).into()]).len();
+    let leased = apply_and_return_writes(&mut shard, vec![lease(128).into(), lease(128).into()]).len();
     let acks = (1..=256u64).map(|item| ack(&[(item, 1)]).into()).collect();
-    let acked = writes_of(&mut shard, acks).len();
+    let acked = apply_and_return_writes(&mut shard, acks).len();
     assert!(leased + acked <= 3 * 3 + 16, "{leased} writes for the leases, {acked} for the acks");
 }
 
@@ -34,13 +34,13 @@ fn sends_leases_and_acks_need_a_bounded_number_of_storage_writes() {
 fn items_with_a_priority_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(send(&["first"]));
-    let sends = (1..=256).map(|sequence| frame(sequence, 0, send_with(&["x"], || priority(1)))).collect();
-    let sent = writes_of(&mut shard, sends).len();
+    let sends = (1..=256).map(|sequence| frame(sequence, 0, send_with_same_options(&["x"], || priority(1)))).collect();
+    let sent = apply_and_return_writes(&mut shard, sends).len();
     assert!(sent <= 256 * 2 + 8, "{sent} writes for 256 sends");
 
-    let leased = writes_of(&mut shard, vec![lease(128).into(), lease(128).into()]).len();
+    let leased = apply_and_return_writes(&mut shard, vec![lease(128).into(), lease(128).into()]).len();
     let acks = (2..=257u64).map(|item| ack(&[(item, 1)]).into()).collect();
-    let acked = writes_of(&mut shard, acks).len();
+    let acked = apply_and_return_writes(&mut shard, acks).len();
     assert!(leased + acked <= 256 * 4 + 16, "{leased} writes for the leases, {acked} for the acks");
 }
 
@@ -49,11 +49,11 @@ fn document_updates_and_messages_need_a_bounded_number_of_storage_writes() {
     let mut shard = Shard::with_room();
     shard.run(push("d", &[(1, 0, 1)]));
     let pushes = (1..=256).map(|clock| frame(clock, 0, push("d", &[(1, clock, clock + 1)]))).collect();
-    let pushed = writes_of(&mut shard, pushes).len();
+    let pushed = apply_and_return_writes(&mut shard, pushes).len();
     assert!(pushed <= 256 + 8, "{pushed} writes for 256 pushes");
 
     let posts = (257..=512).map(|sequence| frame(sequence, 256, post("x"))).collect();
-    let posted = writes_of(&mut shard, posts).len();
+    let posted = apply_and_return_writes(&mut shard, posts).len();
     assert!(posted <= 256 + 8, "{posted} writes for 256 posts");
 }
 
@@ -72,7 +72,12 @@ fn shard_with_many_consumers(level: FeatureLevel) -> Shard {
 #[test]
 fn reconnecting_a_consumer_does_not_read_the_leases_of_other_consumers() {
     let mut shard = shard_with_many_consumers(FeatureLevel::LATEST);
-    for event in [StreamEvent::Disconnected, StreamEvent::Resumed, StreamEvent::Disconnected, StreamEvent::Started] {
+    for event in [
+        ConsumerStreamEvent::Disconnected,
+        ConsumerStreamEvent::Resumed,
+        ConsumerStreamEvent::Disconnected,
+        ConsumerStreamEvent::Started,
+    ] {
         let read = shard.count_reads_of_command(stream_event("1000", event));
         assert!(read < 50, "{event:?} reads {read} pairs");
         shard.run(stream_event("1000", event));
@@ -84,9 +89,9 @@ fn reconnecting_a_consumer_does_not_read_the_leases_of_other_consumers() {
 fn first_disconnect_after_an_upgrade_builds_the_lease_index_for_all_consumers() {
     let mut shard = shard_with_many_consumers(FeatureLevel::FIRST);
     shard.level = FeatureLevel::LATEST;
-    shard.run(stream_event("1", StreamEvent::Disconnected));
+    shard.run(stream_event("1", ConsumerStreamEvent::Disconnected));
     audit(&shard.tables);
-    let read = shard.count_reads_of_command(stream_event("1000", StreamEvent::Disconnected));
+    let read = shard.count_reads_of_command(stream_event("1000", ConsumerStreamEvent::Disconnected));
     assert!(read < 50, "{read} pairs were read");
 }
 
@@ -111,7 +116,7 @@ fn listing_the_deliveries_of_one_consumer_reads_few_records_of_other_consumers()
     reason = "a stopwatch beside the state machine, not in it"
 )]
 #[expect(clippy::print_stdout, reason = "a number for whoever runs it with --nocapture")]
-fn print_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
+fn print_time_per_command(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
     let mut shard = Shard::with_room();
     let mut fastest = f64::MAX;
     for batch in 0..60u64 {
@@ -131,15 +136,15 @@ fn print_speed(what: &str, mut operation: impl FnMut(u64) -> crate::Operation) {
 
 #[test]
 fn print_duration_of_each_operation() {
-    print_speed("push, one document, one client", |clock| push("d", &[(1, clock, clock + 1)]));
-    print_speed("push, one document, 16 clients", |number| {
+    print_time_per_command("push, one document, one client", |clock| push("d", &[(1, clock, clock + 1)]));
+    print_time_per_command("push, one document, 16 clients", |number| {
         let clock = number / 16;
         push("d", &[(number % 16, clock, clock + 1)])
     });
-    print_speed("push, 256 documents", |number| {
+    print_time_per_command("push, 256 documents", |number| {
         let clock = number / 256;
         push(&format!("folder/document-{}", number % 256), &[(1, clock, clock + 1)])
     });
-    print_speed("post", |_| post("a message of some thirty bytes"));
-    print_speed("send", |_| send(&["an item of some thirty bytes.."]));
+    print_time_per_command("post", |_| post("a message of some thirty bytes"));
+    print_time_per_command("send", |_| send(&["an item of some thirty bytes.."]));
 }

@@ -30,7 +30,7 @@ fn numbers(shard: &Shard) -> Vec<u64> {
 /// Returns the document's content at a version. In these tests, compaction simply concatenates a document's updates.
 /// The content is therefore the compacted bytes followed by the later updates.
 fn content(shard: &Shard, version: u64) -> String {
-    let content = read::document_at(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
+    let content = read::document_content_at_version(&shard.tables, GROUP, ROOM, DOCUMENT, Revision(version)).unwrap();
     let pieces = content.base.into_iter().chain(content.updates);
     pieces.map(|piece| String::from_utf8(piece.to_vec()).unwrap()).collect()
 }
@@ -46,20 +46,20 @@ fn write(shard: &mut Shard, text: &str) {
 fn compact(shard: &mut Shard, upto: u64) {
     let header = read::local_header(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap();
     let from = header.map_or(Revision(0), |header| header.base_revision);
-    let base = read::document_base(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap().unwrap_or_default();
+    let base = read::compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT).unwrap().unwrap_or_default();
     let updates = read::document_updates(&shard.tables, GROUP, ROOM, DOCUMENT, from, 1_000, usize::MAX).unwrap();
     let merged = updates.into_iter().filter(|stored| stored.revision.0 <= upto).map(|stored| stored.update);
     let base = std::iter::once(base).chain(merged).collect::<Vec<_>>().concat();
     let writes =
         store_compacted_document(&shard.tables, GROUP, ROOM, DOCUMENT, header.as_ref(), &base, Revision(upto)).unwrap();
-    shard.write_local(writes.expect("the guard holds"));
+    shard.apply_replica_local_writes(writes.expect("the guard holds"));
 }
 
-fn sweep_all(shard: &mut Shard, limit: usize) {
+fn remove_unneeded_local_document_data(shard: &mut Shard, limit: usize) {
     let mut after = None;
     loop {
         let (writes, next) = sweep(&shard.tables, GROUP, after, limit).unwrap();
-        shard.write_local(writes);
+        shard.apply_replica_local_writes(writes);
         after = next;
         if after.is_none() {
             return;
@@ -67,8 +67,8 @@ fn sweep_all(shard: &mut Shard, limit: usize) {
     }
 }
 
-fn archive_chunks(shard: &Shard) -> usize {
-    let range = crate::keys::Keys::new(GROUP).archives_after(ROOM, DOCUMENT, Revision(0));
+fn count_chunks_kept_for_old_versions(shard: &Shard) -> usize {
+    let range = crate::keys::Keys::new(GROUP).archive_key_range_after(ROOM, DOCUMENT, Revision(0));
     shard.tables.scan(&range.start, &range.end).count()
 }
 
@@ -99,14 +99,14 @@ fn version_records_its_author_label_and_size() {
 fn automatic_version_is_created_only_after_new_updates() {
     let mut shard = Shard::with_room();
     write(&mut shard, "a");
-    assert_eq!(shard.run(save_automatically("d", 1)), created(3));
+    assert_eq!(shard.run(save_automatic_version("d", 1)), created(3));
     shard.run(rename_document("d", "e"));
     let before = shard.tables.dump();
-    assert_eq!(shard.run(save_automatically("e", 1)), created(3));
+    assert_eq!(shard.run(save_automatic_version("e", 1)), created(3));
     assert_eq!(shard.tables.dump(), before, "nothing is written for a document that nobody edits");
     shard.run(rename_document("e", "d"));
     write(&mut shard, "b");
-    assert_eq!(shard.run(save_automatically("d", 1)), created(7));
+    assert_eq!(shard.run(save_automatic_version("d", 1)), created(7));
 }
 
 #[test]
@@ -133,12 +133,12 @@ fn automatic_versions_are_thinned_out_by_age() {
     write(&mut shard, "a");
     shard.run(save("d", "mine"));
     write(&mut shard, "a");
-    shard.run(save_automatically("d", 1));
+    shard.run(save_automatic_version("d", 1));
     shard.wait(100 * DAY);
     for _ in 0..10 * 24 * 6 {
         shard.wait(10 * MINUTE);
         write(&mut shard, "a");
-        shard.run(save_automatically("d", 1));
+        shard.run(save_automatic_version("d", 1));
     }
     let ages: Vec<u64> = versions(&shard).iter().rev().map(|version| shard.now - version.create_time.0).collect();
     let within = |from: u64, to: u64| ages.iter().filter(|age| (from..to).contains(age)).count();
@@ -156,7 +156,7 @@ fn at_the_version_limit_automatic_versions_are_evicted_and_manual_saves_are_refu
     for _ in 0..MAX_AUTOMATIC_VERSIONS + 5 {
         shard.wait(1);
         write(&mut shard, "a");
-        shard.run(save_automatically("d", 1));
+        shard.run(save_automatic_version("d", 1));
     }
     assert_eq!(versions(&shard).len(), MAX_AUTOMATIC_VERSIONS);
     for _ in 0..MAX_SAVED_VERSIONS {
@@ -170,10 +170,13 @@ fn at_the_version_limit_automatic_versions_are_evicted_and_manual_saves_are_refu
     write(&mut shard, "a");
     // Save a version so large that all other automatic versions must be deleted to stay within the size limit. Then try
     // a version of `MAX_VERSIONS_BYTES`, which cannot fit and must be refused.
-    assert!(matches!(shard.run(save_automatically("d", MAX_VERSIONS_BYTES - 19_900)), Outcome::VersionCreated { .. }));
+    assert!(matches!(
+        shard.run(save_automatic_version("d", MAX_VERSIONS_BYTES - 19_900)),
+        Outcome::VersionCreated { .. }
+    ));
     assert_eq!(versions(&shard).len(), MAX_SAVED_VERSIONS);
     write(&mut shard, "a");
-    assert_eq!(shard.run(save_automatically("d", MAX_VERSIONS_BYTES)), Outcome::Refused(Refusal::VersionLimit));
+    assert_eq!(shard.run(save_automatic_version("d", MAX_VERSIONS_BYTES)), Outcome::Refused(Refusal::VersionLimit));
     audit(&shard.tables);
 }
 
@@ -192,15 +195,19 @@ fn version_content_survives_document_compaction() {
         compact(&mut shard, upto);
         assert_eq!((content(&shard, 6), content(&shard, 8)), ("abcd".into(), "abcde".into()), "a base up to {upto}");
     }
-    assert_eq!(archive_chunks(&shard), 2, "one for each base that came between or over the versions");
+    assert_eq!(
+        count_chunks_kept_for_old_versions(&shard),
+        2,
+        "one for each base that came between or over the versions"
+    );
     shard.run(delete_version("d", 6));
-    sweep_all(&mut shard, 1);
-    assert_eq!((archive_chunks(&shard), content(&shard, 8)), (1, "abcde".into()));
+    remove_unneeded_local_document_data(&mut shard, 1);
+    assert_eq!((count_chunks_kept_for_old_versions(&shard), content(&shard, 8)), (1, "abcde".into()));
     shard.run(delete_version("d", 8));
     write(&mut shard, "g");
     let upto = shard.document("d").unwrap().revision.0;
     compact(&mut shard, upto);
-    assert_eq!(archive_chunks(&shard), 0, "the next base takes along what is left over");
+    assert_eq!(count_chunks_kept_for_old_versions(&shard), 0, "the next base takes along what is left over");
 }
 
 #[test]
@@ -216,7 +223,7 @@ fn deleting_a_document_or_room_removes_its_versions() {
         while shard.run(advance(7)) == (Outcome::Advanced { more: true }) {
             audit(&shard.tables);
         }
-        sweep_all(&mut shard, 3);
+        remove_unneeded_local_document_data(&mut shard, 3);
         assert_eq!(versions(&shard), []);
         shard.wait_until_removed_documents_expire();
         let left = shard.tables.dump().len();
@@ -265,7 +272,7 @@ proptest! {
                 }
                 Step::Save | Step::SaveAutomatically(_) => {
                     let bytes = if let Step::SaveAutomatically(bytes) = step { bytes } else { 0 };
-                    let save = if let Step::Save = step { save("d", "") } else { save_automatically("d", bytes) };
+                    let save = if let Step::Save = step { save("d", "") } else { save_automatic_version("d", bytes) };
                     if let Outcome::VersionCreated { revision } = shard.run(save) {
                         made.insert(revision.0, text.clone());
                     }
@@ -282,7 +289,7 @@ proptest! {
                     let to = shard.document("d").unwrap().revision.0;
                     compact(&mut shard, from + (to - from) * share / 4);
                 }
-                Step::Sweep(limit) => sweep_all(&mut shard, limit),
+                Step::Sweep(limit) => remove_unneeded_local_document_data(&mut shard, limit),
                 Step::Wait(ms) => shard.wait(ms),
             }
             audit(&shard.tables);
@@ -296,7 +303,7 @@ proptest! {
         // Delete all versions, and check that the replica keeps none of the old document content that it stored for
         // them.
         numbers(&shard).into_iter().for_each(|version| drop(shard.run(delete_version("d", version))));
-        sweep_all(&mut shard, 2);
-        prop_assert_eq!(archive_chunks(&shard), 0);
+        remove_unneeded_local_document_data(&mut shard, 2);
+        prop_assert_eq!(count_chunks_kept_for_old_versions(&shard), 0);
     }
 }

@@ -29,7 +29,7 @@ pub struct Progress {
 
 impl Progress {
     /// Returns the number of leader changes seen in all groups. The first election of a group does not count.
-    pub fn leader_changes(&self) -> u64 {
+    pub fn leader_change_count(&self) -> u64 {
         let groups: BTreeSet<u32> = self.leaders.keys().map(|(group, _)| *group).collect();
         (self.leaders.len() - groups.len()) as u64
     }
@@ -124,12 +124,12 @@ pub mod tests {
         leader.leadership = Leadership::Leader { term: LeaderTerm { term: 4, leader: ReplicaId(1) } };
         assert!(check(&mut progress, "host-0", 1, &leader).is_empty());
         assert!(check(&mut progress, "host-0", 1, &leader).is_empty());
-        assert_eq!(progress.leader_changes(), 0);
+        assert_eq!(progress.leader_change_count(), 0);
         assert_eq!(check(&mut progress, "host-0", 2, &leader).len(), 1);
         assert_eq!(check(&mut progress, "host-1", 1, &leader).len(), 1);
         leader.term = 5;
         leader.leadership = Leadership::Leader { term: LeaderTerm { term: 5, leader: ReplicaId(2) } };
         assert!(check(&mut progress, "host-1", 1, &leader).is_empty());
-        assert_eq!(progress.leader_changes(), 1);
+        assert_eq!(progress.leader_change_count(), 1);
     }
 }

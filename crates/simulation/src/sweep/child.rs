@@ -28,7 +28,7 @@ pub fn play(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Outco
 }
 
 /// Runs a seed twice and checks that both runs send the same bytes at the same times.
-pub fn play_twice(options: &Options, seed: u64) -> Outcome {
+pub fn run_seed_twice_and_compare(options: &Options, seed: u64) -> Outcome {
     let first = play(options, seed, &[]);
     let second = play(options, seed, &[]);
     if first.finding == Finding::Nothing && (first.digest, &first.operations) != (second.digest, &second.operations) {

@@ -35,53 +35,53 @@ impl Measured {
 }
 
 /// Flushes the memtables of all column families atomically.
-pub(super) fn flush_all(db: &DB, options: &FlushOptions) -> Result<(), rocksdb::Error> {
+pub(super) fn flush_all_column_families(db: &DB, options: &FlushOptions) -> Result<(), rocksdb::Error> {
     let [log, state, node] = Family::ALL.map(|family| db.cf_handle(family.name()).expect("every family was opened"));
     db.flush_cfs_opt(&[&progress::family(db), &log, &state, &node], options)
 }
 
 impl RocksEngine {
     /// Starts a new WAL segment and a flush, if the current segment is long enough and earlier flushes have finished.
-    pub(super) fn rotate_segment_if_due(&self) -> Result<(), EngineError> {
+    pub(super) fn rotate_wal_segment_if_full(&self) -> Result<(), EngineError> {
         let Some(mut begun) = self.segment_begun.try_lock() else { return Ok(()) };
-        let is_complete = self.options.is_segment_complete(self.wal.segment_bytes(), begun.elapsed());
-        if is_complete && self.is_flushed()? && self.wal.try_start_next_segment() {
+        let is_complete = self.options.is_wal_segment_full(self.wal.segment_bytes(), begun.elapsed());
+        if is_complete && self.has_no_pending_flush()? && self.wal.try_start_next_segment() {
             *begun = Instant::now();
-            self.begin_flush()?;
+            self.start_background_flush()?;
         }
         Ok(())
     }
 
     /// Starts flushing all earlier writes, without waiting.
-    pub(super) fn begin_flush(&self) -> Result<(), EngineError> {
+    pub(super) fn start_background_flush(&self) -> Result<(), EngineError> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
-        self.flush_with(&options)
+        self.flush_with_options(&options)
     }
 
     /// Flushes all writes made before the call to SST files, and waits until that is done.
     pub(crate) fn flush(&self) -> Result<(), EngineError> {
-        self.flush_with(&FlushOptions::default())
+        self.flush_with_options(&FlushOptions::default())
     }
 
-    fn flush_with(&self, options: &FlushOptions) -> Result<(), EngineError> {
-        flush_all(&self.db, options).map_err(|error| self.failed(&error))
+    fn flush_with_options(&self, options: &FlushOptions) -> Result<(), EngineError> {
+        flush_all_column_families(&self.db, options).map_err(|error| self.failed(&error))
     }
 
     /// True when no immutable memtable is waiting to be flushed.
-    pub(super) fn is_flushed(&self) -> Result<bool, EngineError> {
+    pub(super) fn has_no_pending_flush(&self) -> Result<bool, EngineError> {
         Ok(self.sum(NUM_IMMUTABLE_MEM_TABLE)? == 0)
     }
 
     /// Returns the write pressure, which may be a cached value. The pressure is determined by the worst of three
     /// backlogs: memtable bytes, L0 files, and bytes pending compaction.
-    pub(super) fn measured_pressure(&self) -> f64 {
+    pub(super) fn cached_or_fresh_write_pressure(&self) -> f64 {
         let measured = *self.measured.lock();
         if measured.is_older_than(ASKED_AFTER) { self.measure_and_cache_pressure() } else { measured.pressure }
     }
 
     /// Measures the write pressure again if the last measurement is stale.
-    pub(super) fn update_pressure(&self) {
+    pub(super) fn measure_pressure_if_stale(&self) {
         if self.measured.lock().is_older_than(MEASURED_FOR) {
             self.measure_and_cache_pressure();
         }

@@ -13,7 +13,12 @@ use super::RocksEngine;
 const READ_AHEAD_BYTES: usize = 2 << 20;
 
 impl RocksEngine {
-    fn get_with(&self, family: Family, key: &[u8], options: &ReadOptions) -> Result<Option<Bytes>, EngineError> {
+    fn get_with_read_options(
+        &self,
+        family: Family,
+        key: &[u8],
+        options: &ReadOptions,
+    ) -> Result<Option<Bytes>, EngineError> {
         let value =
             self.db.get_pinned_cf_opt(self.family(family), key, options).map_err(|error| self.failed(&error))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
@@ -27,17 +32,19 @@ impl RocksEngine {
         }
         options.set_iterate_lower_bound(&range.from[..]);
         options.set_iterate_upper_bound(&range.to[..]);
-        options.set_total_order_seek(!self.has_one_prefix(family, range) || direction == Direction::Descending);
+        options.set_total_order_seek(
+            !self.is_range_within_one_prefix(family, range) || direction == Direction::Descending,
+        );
         options
     }
 
-    fn scan_in(&self, family: Family, range: KeyRange, direction: Direction, caching: Caching) -> Pairs<'_> {
+    fn scan_with_options(&self, family: Family, range: KeyRange, direction: Direction, caching: Caching) -> Pairs<'_> {
         let options = self.read_options(family, &range, direction, caching);
         Scan::start(self, range, direction, || self.db.raw_iterator_cf_opt(self.family(family), options))
     }
 
     /// True if `range` lies within one key prefix. Only such a scan may use the prefix bloom filters.
-    fn has_one_prefix(&self, family: Family, range: &KeyRange) -> bool {
+    fn is_range_within_one_prefix(&self, family: Family, range: &KeyRange) -> bool {
         let Some(prefix) = range.from.get(..self.options.state_prefix_bytes) else { return false };
         family == Family::State && range.to.starts_with(prefix)
     }
@@ -45,19 +52,19 @@ impl RocksEngine {
 
 impl EngineView for RocksEngine {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
-        self.get_with(family, key, &ReadOptions::default())
+        self.get_with_read_options(family, key, &ReadOptions::default())
     }
 
     fn scan(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Ascending, Caching::Blocks)
+        self.scan_with_options(family, range, Direction::Ascending, Caching::Blocks)
     }
 
     fn scan_back(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Descending, Caching::Blocks)
+        self.scan_with_options(family, range, Direction::Descending, Caching::Blocks)
     }
 
     fn scan_once(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Ascending, Caching::None)
+        self.scan_with_options(family, range, Direction::Ascending, Caching::None)
     }
 }
 
@@ -70,14 +77,14 @@ self_cell!(
     }
 );
 
-pub(super) struct RocksView(PinnedSnapshot);
+pub(super) struct RocksSnapshotView(PinnedSnapshot);
 
-impl RocksView {
-    pub(super) fn of(engine: Arc<RocksEngine>) -> RocksView {
-        RocksView(PinnedSnapshot::new(engine, |engine| engine.db.snapshot()))
+impl RocksSnapshotView {
+    pub(super) fn of(engine: Arc<RocksEngine>) -> RocksSnapshotView {
+        RocksSnapshotView(PinnedSnapshot::new(engine, |engine| engine.db.snapshot()))
     }
 
-    fn scan_in(&self, family: Family, range: KeyRange, direction: Direction, caching: Caching) -> Pairs<'_> {
+    fn scan_with_options(&self, family: Family, range: KeyRange, direction: Direction, caching: Caching) -> Pairs<'_> {
         let engine = &**self.0.borrow_owner();
         let options = engine.read_options(family, &range, direction, caching);
         let iterator = || self.0.borrow_dependent().raw_iterator_cf_opt(engine.family(family), options);
@@ -85,7 +92,7 @@ impl RocksView {
     }
 }
 
-impl EngineView for RocksView {
+impl EngineView for RocksSnapshotView {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, EngineError> {
         let engine = self.0.borrow_owner();
         let value = self.0.borrow_dependent().get_pinned_cf(engine.family(family), key);
@@ -94,15 +101,15 @@ impl EngineView for RocksView {
     }
 
     fn scan(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Ascending, Caching::Blocks)
+        self.scan_with_options(family, range, Direction::Ascending, Caching::Blocks)
     }
 
     fn scan_back(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Descending, Caching::Blocks)
+        self.scan_with_options(family, range, Direction::Descending, Caching::Blocks)
     }
 
     fn scan_once(&self, family: Family, range: KeyRange) -> Pairs<'_> {
-        self.scan_in(family, range, Direction::Ascending, Caching::None)
+        self.scan_with_options(family, range, Direction::Ascending, Caching::None)
     }
 }
 

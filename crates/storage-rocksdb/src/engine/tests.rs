@@ -174,7 +174,7 @@ fn random_bytes() -> impl Iterator<Item = u8> {
 
 /// Writes and syncs small batches until the WAL starts a second segment. Returns the size that the first segment
 /// reached.
-fn first_segment_bytes(segment_size_bytes: u64, min_segment_age: Duration) -> u64 {
+fn size_of_first_full_wal_segment(segment_size_bytes: u64, min_segment_age: Duration) -> u64 {
     let folder = tempfile::tempdir().unwrap();
     let options = RocksOptions { segment_size_bytes, min_segment_age, ..RocksOptions::default() };
     let engine = RocksEngine::open(folder.path(), options, Damage::unattended()).unwrap();
@@ -194,6 +194,6 @@ fn first_segment_bytes(segment_size_bytes: u64, min_segment_age: Duration) -> u6
 #[test]
 fn segment_below_the_minimum_age_grows_to_five_times_the_size_limit() {
     const LENGTH: u64 = 16 << 10;
-    assert_eq!(first_segment_bytes(LENGTH, Duration::ZERO) / LENGTH, 1);
-    assert_eq!(first_segment_bytes(LENGTH, Duration::MAX) / LENGTH, 5);
+    assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::ZERO) / LENGTH, 1);
+    assert_eq!(size_of_first_full_wal_segment(LENGTH, Duration::MAX) / LENGTH, 5);
 }

@@ -37,7 +37,7 @@ impl Header {
     /// Reads a file's header. Returns `None` if no segment was ever started in the file.
     pub fn read(file: &File, path: &Path) -> Result<Option<Header>, EngineError> {
         let mut bytes = [0; HEADER_BYTES];
-        let length = read_up_to(file, &mut bytes).map_err(|error| failed("read", &error))?;
+        let length = read_until_full_or_eof(file, &mut bytes).map_err(|error| failed("read", &error))?;
         if bytes[..length].iter().all(|byte| *byte == 0) {
             return Ok(None);
         }
@@ -73,7 +73,7 @@ fn has_valid_checksum(bytes: &[u8; HEADER_BYTES]) -> bool {
     bytes[CONTENT_BYTES..] == crc32c::crc32c(&bytes[..CONTENT_BYTES]).to_le_bytes()
 }
 
-fn read_up_to(file: &File, bytes: &mut [u8]) -> io::Result<usize> {
+fn read_until_full_or_eof(file: &File, bytes: &mut [u8]) -> io::Result<usize> {
     let mut length = 0;
     while length < bytes.len() {
         match file.read_at(&mut bytes[length..], length as u64)? {

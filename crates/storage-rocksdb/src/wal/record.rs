@@ -90,7 +90,7 @@ pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch
 
 /// Recomputes the checksums of the records in `bytes`, so that the records are valid in `segment`. `first` is the
 /// number of the first record.
-pub fn rechecksum_for_segment(bytes: &mut [u8], segment: u64, first: u64) {
+pub fn recompute_checksums_for_segment(bytes: &mut [u8], segment: u64, first: u64) {
     let (mut rest, mut number) = (bytes, first);
     while let Some((head, behind)) = rest.split_first_chunk_mut::<HEAD_BYTES>() {
         let length = u32::from_le_bytes([head[0], head[1], head[2], head[3]]) as usize;

@@ -10,7 +10,7 @@ fn begin(folder: &Path) -> Wal {
 fn add(wal: &Wal, batch: &[u8]) {
     let mut tail = wal.lock_tail();
     wal.add(&mut tail, batch);
-    wal.unlock_tail(tail).unwrap();
+    wal.unlock_tail_and_write_large_buffer(tail).unwrap();
 }
 
 /// Returns a small fake batch. There are only three lengths, because on a real host many batches also have equal
@@ -23,7 +23,7 @@ fn batch(number: u64) -> Vec<u8> {
 
 /// Returns the batches that recovery replays after record `flushed`. The WAL overwrites the first eight bytes of each
 /// batch, so this helper zeroes them again for comparison.
-fn replayed_after(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
+fn batches_replayed_after_record(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
     let end = WalFiles::read(folder)?.replay(flushed, |number, batch| {
         assert_eq!(number, flushed.max(number - 1) + 1);
@@ -37,7 +37,7 @@ fn replayed_after(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineErr
 }
 
 fn replayed(folder: &Path) -> Result<Vec<Vec<u8>>, EngineError> {
-    replayed_after(folder, 0)
+    batches_replayed_after_record(folder, 0)
 }
 
 #[test]
@@ -50,7 +50,11 @@ fn replay_returns_the_records_of_the_last_two_segments_in_order() {
         let first = segment.saturating_sub(1) * 10;
         let expected: Vec<_> = (first + 1..=segment * 10 + 10).map(batch).collect();
         assert_eq!(replayed(folder.path()).unwrap(), expected, "segment {segment}");
-        assert_eq!(replayed_after(folder.path(), first + 5).unwrap(), expected[5..], "segment {segment}");
+        assert_eq!(
+            batches_replayed_after_record(folder.path(), first + 5).unwrap(),
+            expected[5..],
+            "segment {segment}"
+        );
         assert!(wal.try_start_next_segment());
     }
     assert_eq!(wal.sync().unwrap(), 70);
@@ -69,7 +73,7 @@ fn records_that_are_not_synced_move_to_the_next_segment() {
     add(&wal, &batch(6));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), (1..=6).map(batch).collect::<Vec<_>>());
-    assert_eq!(replayed_after(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
+    assert_eq!(batches_replayed_after_record(folder.path(), 1).unwrap(), (2..=6).map(batch).collect::<Vec<_>>());
 }
 
 #[test]

@@ -96,7 +96,7 @@ pub fn installing_staged_keys_replaces_only_their_range(open: &impl OpenStore) {
     }
 }
 
-pub fn installing_an_empty_staging_clears_its_range(open: &impl OpenStore) {
+pub fn replacing_a_range_with_no_keys_clears_it(open: &impl OpenStore) {
     let engine = open();
     for size in SIZES {
         staged(&engine, 1, size).install().unwrap();
@@ -107,7 +107,7 @@ pub fn installing_an_empty_staging_clears_its_range(open: &impl OpenStore) {
     }
 }
 
-pub fn installed_keys_survive_reopening(open: &impl OpenStore) {
+pub fn a_replaced_range_survives_reopening(open: &impl OpenStore) {
     for (generation, size) in (1..).zip(SIZES.into_iter().chain(SIZES)) {
         let engine = open();
         write_old_keys(&*engine);
@@ -119,7 +119,7 @@ pub fn installed_keys_survive_reopening(open: &impl OpenStore) {
     }
 }
 
-pub fn a_dropped_staging_changes_nothing(open: &impl OpenStore) {
+pub fn an_abandoned_range_replacement_changes_nothing(open: &impl OpenStore) {
     let engine = open();
     write_old_keys(&*engine);
     let old = present(&*engine);
@@ -129,7 +129,7 @@ pub fn a_dropped_staging_changes_nothing(open: &impl OpenStore) {
     }
 }
 
-pub fn staging_accepts_only_ascending_keys_within_its_range(open: &impl OpenStore) {
+pub fn range_replacement_rejects_keys_out_of_order_or_out_of_range(open: &impl OpenStore) {
     let engine = open();
     for size in SIZES {
         let mut staging = staged(&engine, 1, size);

@@ -194,7 +194,7 @@ impl HistoryBuilder {
         self
     }
 
-    pub fn ack_unknown(self, delivery: Delivery) -> HistoryBuilder {
+    pub fn ack_with_unknown_outcome(self, delivery: Delivery) -> HistoryBuilder {
         self.then(Call::Ack { queue: 0, deliveries: vec![delivery] }, unknown())
     }
 

@@ -33,10 +33,10 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         let (got, said): (Vec<&ObservedDelivery<'_>>, Vec<&Settlement<'_>>) = (got.collect(), said.collect());
         found.extend(
             [
-                check_origin(history, letter, &numbers),
+                check_source_queue_and_item_number(history, letter, &numbers),
                 reason(history, letter, &said),
                 check_not_acked_or_redelivered(letter, &got, &said),
-                check_failures(letter, &said),
+                check_listed_failed_deliveries(letter, &said),
             ]
             .concat()
             .into_iter()
@@ -81,7 +81,11 @@ fn check_delivery_limit(history: &History, all: &[ObservedDelivery<'_>]) -> Vec<
 }
 
 /// Checks the queue and the item number that the dead letter names.
-fn check_origin(history: &History, letter: &DeadLetter, numbers: &BTreeMap<Value, u64>) -> Vec<String> {
+fn check_source_queue_and_item_number(
+    history: &History,
+    letter: &DeadLetter,
+    numbers: &BTreeMap<Value, u64>,
+) -> Vec<String> {
     let mut found = Vec::new();
     if history.queues.get(usize::from(letter.of)).is_none_or(|rules| rules.name != letter.queue) {
         found.push(format!("found among those of queue {}", letter.of));
@@ -132,7 +136,7 @@ fn check_not_acked_or_redelivered(
 }
 
 /// Checks the dead letter's list of failed deliveries, which must include the consumers' nacks and rejections.
-fn check_failures(letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
+fn check_listed_failed_deliveries(letter: &DeadLetter, said: &[&Settlement<'_>]) -> Vec<String> {
     let mut found = Vec::new();
     if letter.failures.is_empty() || !letter.failures.is_sorted_by(|(earlier, _), (later, _)| earlier < later) {
         found.push(format!("it tells of {:?}", letter.failures));
@@ -168,7 +172,7 @@ mod tests {
 
     /// Builds a valid history in which an item is dead-lettered after two expired leases. Applies `change` to the dead
     /// letter, and returns the number of violations.
-    fn violations_after(change: impl FnOnce(&mut DeadLetter)) -> usize {
+    fn count_violations_after_changing_dead_letter(change: impl FnOnce(&mut DeadLetter)) -> usize {
         let mut history = delivered(2).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9).end();
         change(&mut history.endings[0].dead_letters[0]);
         check(&history, 0).len()
@@ -220,7 +224,7 @@ mod tests {
         assert_eq!(dead(acked, 2, DeadLetterReason::TooManyAttempts).len(), 1);
         let stale = delivered(2).ack(delivery(1, 2), AckResult::Stale, 8);
         assert_eq!(dead(stale, 2, DeadLetterReason::TooManyAttempts), Vec::<String>::new());
-        let doubtful = delivered(2).ack_unknown(delivery(1, 2));
+        let doubtful = delivered(2).ack_with_unknown_outcome(delivery(1, 2));
         assert_eq!(dead(doubtful, 2, DeadLetterReason::TooManyAttempts), Vec::<String>::new());
     }
 
@@ -234,12 +238,15 @@ mod tests {
 
     #[test]
     fn dead_letter_with_wrong_origin_or_failure_list_is_a_violation() {
-        assert_eq!(violations_after(|_| {}), 0);
-        assert_eq!(violations_after(|letter| letter.queue = "work".to_owned()), 1);
-        assert_eq!(violations_after(|letter| letter.item = 2), 1);
-        assert_eq!(violations_after(|letter| letter.reason = DeadLetterReason::Unspecified), 1);
-        assert_eq!(violations_after(|letter| letter.failures.clear()), 1);
-        assert_eq!(violations_after(|letter| letter.failures.reverse()), 1);
+        assert_eq!(count_violations_after_changing_dead_letter(|_| {}), 0);
+        assert_eq!(count_violations_after_changing_dead_letter(|letter| letter.queue = "work".to_owned()), 1);
+        assert_eq!(count_violations_after_changing_dead_letter(|letter| letter.item = 2), 1);
+        assert_eq!(
+            count_violations_after_changing_dead_letter(|letter| letter.reason = DeadLetterReason::Unspecified),
+            1
+        );
+        assert_eq!(count_violations_after_changing_dead_letter(|letter| letter.failures.clear()), 1);
+        assert_eq!(count_violations_after_changing_dead_letter(|letter| letter.failures.reverse()), 1);
         let twice = delivered(2).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 9);
         assert_eq!(dead(twice, 2, DeadLetterReason::TooManyAttempts).len(), 1);
         let nacked = delivered(1).nack(delivery(1, 1), None, AckResult::Acked, 3);

@@ -71,7 +71,7 @@ impl Demand {
         self
     }
 
-    pub fn faults_in_all(mut self, at_least: u64) -> Demand {
+    pub fn require_total_faults(mut self, at_least: u64) -> Demand {
         self.faults_in_all = at_least;
         self
     }

@@ -81,7 +81,7 @@ fn complaints(group: u16, items: &[(u64, Item<'_>)]) -> Vec<String> {
         found.extend(
             not_behind.map(|got| format!("{} by {}, and item {before} by {}", turn(), first.told(), got.told())),
         );
-        if !earlier.is_settled_before(revision, first.at) {
+        if !earlier.may_be_acked_or_dead_lettered_before(revision, first.at) {
             let by = first.told();
             found.push(format!("{} by {by}, and item {before} was neither acknowledged nor dead by then", turn()));
         }
@@ -96,7 +96,7 @@ impl Item<'_> {
     }
 
     /// Returns true if the item was, or may have been, acknowledged or dead-lettered before this revision.
-    fn is_settled_before(&self, revision: u64, at: u64) -> bool {
+    fn may_be_acked_or_dead_lettered_before(&self, revision: u64, at: u64) -> bool {
         let died = self.died.is_some_and(|died| died < revision);
         died || self.acks.iter().any(|ack| match ack.operation.revision() {
             // The reply to a repeated ack carries the room's current revision, which does not show when the original
@@ -133,7 +133,7 @@ mod tests {
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
         let dead = second(begun(), 5).dead(value(1, 1), delivery(1, 2), DeadLetterReason::TooManyAttempts, 4);
         assert_eq!(check(&dead.end(), 0), Vec::<String>::new());
-        let doubtful = second(begun().ack_unknown(delivery(1, 1)), 5);
+        let doubtful = second(begun().ack_with_unknown_outcome(delivery(1, 1)), 5);
         assert_eq!(check(&doubtful.end(), 0), Vec::<String>::new());
         let others =
             HistoryBuilder::begin().send(1, 1, 1, 1).send(1, 2, 2, 2).receive(value(1, 1), delivery(1, 1), 1, 3);

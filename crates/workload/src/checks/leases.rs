@@ -40,7 +40,12 @@ struct Lease<'a> {
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let complaints = items(history, room).into_iter().flat_map(|((_, number), item)| {
-        let found = [item.overlaps(), item.stale_settlements(), item.find_premature_stale_replies()].concat();
+        let found = [
+            item.overlaps(),
+            item.find_calls_accepted_after_redelivery(),
+            item.find_calls_refused_as_stale_before_lease_expiry(),
+        ]
+        .concat();
         found.into_iter().map(move |what| format!("item {number}: {what}"))
     });
     complaints.collect()
@@ -65,7 +70,7 @@ fn items(history: &History, room: usize) -> BTreeMap<(u16, u64), Item<'_>> {
 pub fn soonest(history: &History, room: usize) -> Option<i64> {
     let items = items(history, room);
     let pairs = items.values().flat_map(|item| item.leases.windows(2).map(move |pair| (item, &pair[0], &pair[1])));
-    pairs.map(|(item, earlier, later)| later.until as i64 - item.earliest_end(earlier) as i64).min()
+    pairs.map(|(item, earlier, later)| later.until as i64 - item.earliest_possible_lease_end(earlier) as i64).min()
 }
 
 impl<'a> Item<'a> {
@@ -91,7 +96,7 @@ impl<'a> Item<'a> {
     }
 
     /// Returns the earliest time at which the lease may have ended, without subtracting `ALLOWANCE_US`.
-    fn earliest_end(&self, lease: &Lease<'_>) -> u64 {
+    fn earliest_possible_lease_end(&self, lease: &Lease<'_>) -> u64 {
         let mine = || self.settlements.iter().filter(|settlement| settlement.delivery.attempt == lease.attempt);
         let extended = |settlement: &Settlement<'_>| match settlement.kind {
             Kind::Extend { lease_us } => Some(settlement.operation.invoked.saturating_add(lease_us)),
@@ -127,7 +132,7 @@ impl<'a> Item<'a> {
                 let (earlier, later) = words();
                 found.push(format!("attempt {second} by {later} is not behind attempt {first} by {earlier}"));
             }
-            if first != second && later.until.saturating_add(ALLOWANCE_US) < self.earliest_end(earlier) {
+            if first != second && later.until.saturating_add(ALLOWANCE_US) < self.earliest_possible_lease_end(earlier) {
                 let ms = earlier.got.lease_us / 1_000;
                 let (earlier, later) = words();
                 found.push(format!("a lease of {ms} ms had {earlier}, and soon {later}"));
@@ -137,7 +142,7 @@ impl<'a> Item<'a> {
     }
 
     /// Finds acks, nacks and extensions that took effect although the queue had already redelivered the item.
-    fn stale_settlements(&self) -> Vec<String> {
+    fn find_calls_accepted_after_redelivery(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.counted()) {
             let Some(revision) = settlement.operation.revision() else { continue };
@@ -163,13 +168,13 @@ impl<'a> Item<'a> {
 
     /// Finds acks, nacks and extensions that the server refused as `Stale` although the delivery's lease had not
     /// expired.
-    fn find_premature_stale_replies(&self) -> Vec<String> {
+    fn find_calls_refused_as_stale_before_lease_expiry(&self) -> Vec<String> {
         let mut found = Vec::new();
         for settlement in self.settlements.iter().filter(|settlement| settlement.result == Some(AckResult::Stale)) {
             let attempt = settlement.delivery.attempt;
             let Some(lease) = self.leases.iter().find(|lease| lease.attempt == attempt) else { continue };
             let asked_until = settlement.operation.answered.unwrap_or(u64::MAX);
-            if asked_until.saturating_add(ALLOWANCE_US) < self.earliest_end(lease) {
+            if asked_until.saturating_add(ALLOWANCE_US) < self.earliest_possible_lease_end(lease) {
                 let ms = lease.got.lease_us / 1_000;
                 let (delivery, late) = (lease.got.told(), told(settlement.operation));
                 found.push(format!("attempt {attempt}: a lease of {ms} ms had {delivery}, and {late}"));

@@ -32,7 +32,7 @@ pub fn check_real_time_order(history: &History, room: usize) -> Vec<String> {
         let (Some(revision), Some((floor, answer))) = (operation.revision(), newest) else { continue };
         // A retried post is exempt from this check, because it returns the old revision of the original post.
         let is_repetition = matches!(operation.call, Call::Post { again: true, .. });
-        let agrees = if operation.made_a_revision() { revision > floor } else { revision >= floor };
+        let agrees = if operation.certainly_created_revision() { revision > floor } else { revision >= floor };
         if !agrees && !is_repetition {
             found.push(format!("{} although {} was answered before", told(operation), told(answer)));
         }
@@ -51,7 +51,7 @@ pub fn unique(history: &History, room: usize) -> Vec<String> {
         }
     };
     let mut posted = Vec::new();
-    for operation in history.of_room(room).filter(|operation| operation.made_a_revision()) {
+    for operation in history.of_room(room).filter(|operation| operation.certainly_created_revision()) {
         posted.extend_from_slice(operation.values());
         note(operation.revision().unwrap_or_default(), told(operation));
     }

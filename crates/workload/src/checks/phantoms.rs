@@ -36,7 +36,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     }
     for operation in history.of_room(room) {
         if let Some(Answer::Holds { values }) = operation.answer() {
-            found.extend(find_phantom_tokens(&asked.tokens, values, operation.revision()));
+            found.extend(find_rejected_or_never_written_text(&asked.tokens, values, operation.revision()));
         }
     }
     for copy in &ending.copies {
@@ -51,7 +51,11 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-fn find_phantom_tokens(tokens: &BTreeMap<Value, bool>, values: &Values, revision: Option<u64>) -> Vec<String> {
+fn find_rejected_or_never_written_text(
+    tokens: &BTreeMap<Value, bool>,
+    values: &Values,
+    revision: Option<u64>,
+) -> Vec<String> {
     let place = || format!("token in a document read at revision {}", revision.unwrap_or_default());
     let foreign = values.odd.iter().map(|foreign| format!("{}: {foreign:?}", place()));
     foreign.chain(values.iter().filter_map(|value| odd(tokens, Some(value), place))).collect()

@@ -116,7 +116,7 @@ impl<'a> Item<'a> {
     }
 
     fn complaints(&self, queue_is_empty: bool) -> Vec<String> {
-        let mut found = self.wrong_deliveries();
+        let mut found = self.find_deliveries_that_differ_from_the_send();
         if queue_is_empty && !self.is_dead && self.deliveries.is_empty() && self.sent.is_some() {
             found.push("acknowledged to its sender and delivered to nobody".to_owned());
         }
@@ -141,7 +141,7 @@ impl<'a> Item<'a> {
 
     /// Finds deliveries that differ from the acknowledged send, in the item's body or in the revision at which it was
     /// sent.
-    fn wrong_deliveries(&self) -> Vec<String> {
+    fn find_deliveries_that_differ_from_the_send(&self) -> Vec<String> {
         let Some((sent, revision)) = self.sent else { return Vec::new() };
         let mut found = Vec::new();
         for got in &self.deliveries {
@@ -178,7 +178,7 @@ mod tests {
         assert_eq!(check(&acked.end(), 0), Vec::<String>::new());
         let again = delivered().receive(value(1, 1), delivery(1, 2), 1, 3).ack(delivery(1, 2), AckResult::Acked, 4);
         assert_eq!(check(&again.left(0).end(), 0), Vec::<String>::new());
-        let doubtful = delivered().ack_unknown(delivery(1, 1)).left(0);
+        let doubtful = delivered().ack_with_unknown_outcome(delivery(1, 1)).left(0);
         assert_eq!(check(&doubtful.end(), 0), Vec::<String>::new());
     }
 

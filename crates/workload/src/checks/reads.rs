@@ -28,7 +28,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             }
             (Call::GetQueue { queue }, Some(Answer::Counted { size })) => {
                 let dead = dead_letters.iter().filter(|letter| letter.of == *queue).map(|letter| letter.item);
-                let (least, most) = possible_sizes(&on_queues, operation, *queue, dead.collect());
+                let (least, most) = queue_size_bounds_during_read(&on_queues, operation, *queue, dead.collect());
                 if !(least..=most).contains(&(*size as i64)) {
                     found.push(format!("{}: size {size}, possible are {least} to {most}", told(operation)));
                 }
@@ -69,7 +69,12 @@ fn check_document_read<'a>(read: &Operation, values: &Values, pushes: impl Itera
 
 /// Returns the minimum and maximum size that the queue can have had during `read`. `dead` holds the items that were
 /// dead-lettered at some time.
-fn possible_sizes(on_queues: &[&Operation], read: &Operation, queue: u16, dead: BTreeSet<u64>) -> (i64, i64) {
+fn queue_size_bounds_during_read(
+    on_queues: &[&Operation],
+    read: &Operation,
+    queue: u16,
+    dead: BTreeSet<u64>,
+) -> (i64, i64) {
     let (asked, answered) = (read.invoked, read.answered.unwrap_or(u64::MAX));
     let before = |operation: &Operation| operation.answered.is_some_and(|at| at < asked);
     let until = |operation: &Operation| operation.invoked < answered;
@@ -144,7 +149,7 @@ mod tests {
         assert!(size(builder(), 1).is_empty());
         assert_eq!(size(builder(), 0).len(), 1);
         assert_eq!(size(builder(), 2).len(), 1);
-        let doubtful = || builder().ack_unknown(delivery(2, 1));
+        let doubtful = || builder().ack_with_unknown_outcome(delivery(2, 1));
         assert!(size(doubtful(), 1).is_empty());
         assert!(size(doubtful(), 0).is_empty());
     }

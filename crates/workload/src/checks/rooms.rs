@@ -41,7 +41,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     }
     let mut rooms: BTreeMap<u16, Vec<Timed<(RareCall, RareOutcome)>>> = BTreeMap::new();
     for rare_call in &history.rare_operations {
-        let Some(room) = room_of(rare_call) else { continue };
+        let Some(room) = room_accessed_by(rare_call) else { continue };
         let timed = Timed {
             invoked: rare_call.invoked,
             returned: rare_call.answered,
@@ -65,7 +65,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// Returns the room that the operation reads or changes. Returns `None` for an operation that was rejected for a reason
 /// unrelated to the room's state.
-fn room_of(rare_call: &RareOperation) -> Option<u16> {
+fn room_accessed_by(rare_call: &RareOperation) -> Option<u16> {
     if matches!(rare_call.told, RareOutcome::Refused(_)) {
         return None;
     }

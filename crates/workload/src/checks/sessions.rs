@@ -26,7 +26,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             continue;
         };
         if let Some((before, earlier)) = newest.get(&session) {
-            let agrees = if operation.made_a_revision() { revision > *before } else { revision >= *before };
+            let agrees = if operation.certainly_created_revision() { revision > *before } else { revision >= *before };
             if !agrees {
                 found.push(format!("session {session}: {} behind {}", told(operation), told(earlier)));
                 continue;

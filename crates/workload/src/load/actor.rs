@@ -9,7 +9,7 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::batch::Sizes;
 use super::recorder::Recorder;
-use super::reply::{CallResult, outcome_of};
+use super::reply::{CallResult, classify_client_error};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, Outcome};
 
@@ -73,7 +73,7 @@ impl Actor {
         while self.turn().await {
             let options = SessionOptions { reconnect_for: RECONNECT_FOR, ..Default::default() };
             if let Ok(session) = Session::open_with(&self.client, &self.name, options).await {
-                return Some(Attached { session, number: self.recorder.next_session() });
+                return Some(Attached { session, number: self.recorder.allocate_session_number() });
             }
         }
         None
@@ -99,7 +99,7 @@ impl Actor {
                 (Outcome::Ok { revision, answer }, CallResult::Done(response))
             }
             Ok(Err(error)) => {
-                let outcome = outcome_of(&error);
+                let outcome = classify_client_error(&error);
                 let told =
                     if matches!(outcome, Outcome::Unknown { .. }) { CallResult::Unknown } else { CallResult::Refused };
                 (outcome, told)

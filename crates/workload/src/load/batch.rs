@@ -45,7 +45,7 @@ impl Batch {
         Call::Send { queue, values, options }
     }
 
-    fn large_bytes(&self) -> usize {
+    fn total_bytes_of_large_items(&self) -> usize {
         self.0.iter().filter_map(|(_, options)| options.large_bytes).map(|bytes| bytes as usize).sum()
     }
 }
@@ -80,7 +80,7 @@ impl Sizes {
         if self.dice.roll(1_000) >= self.large_sends {
             return;
         }
-        let mut room = MAX_LARGE_BYTES.saturating_sub(batch.large_bytes());
+        let mut room = MAX_LARGE_BYTES.saturating_sub(batch.total_bytes_of_large_items());
         for (_, options) in batch.0.iter_mut().filter(|(_, options)| !options.again) {
             let bytes = *self.dice.pick(&LARGE_BYTES);
             if bytes <= room {
@@ -114,7 +114,7 @@ mod tests {
     fn some_sends_have_large_items_of_every_size_and_stay_below_one_mib() {
         let batches = chosen(50);
         assert_eq!(batches, chosen(50));
-        let large: Vec<&Batch> = batches.iter().filter(|batch| batch.large_bytes() > 0).collect();
+        let large: Vec<&Batch> = batches.iter().filter(|batch| batch.total_bytes_of_large_items() > 0).collect();
         assert!((800..1_200).contains(&large.len()), "{} of {}", large.len(), batches.len());
         for bytes in LARGE_BYTES {
             let has = |batch: &&&Batch| batch.0.iter().any(|(_, options)| options.large_bytes == Some(bytes as u32));
@@ -122,7 +122,7 @@ mod tests {
         }
         let several = |batch: &&&Batch| batch.0.iter().filter(|(_, options)| options.large_bytes.is_some()).count() > 1;
         assert!(large.iter().filter(several).count() > 100);
-        let most = large.iter().max_by_key(|batch| batch.large_bytes()).unwrap();
+        let most = large.iter().max_by_key(|batch| batch.total_bytes_of_large_items()).unwrap();
         let request = most.request("rooms/room", 0, String::new());
         let bytes: usize = request.items.iter().map(|item| item.body.len()).sum();
         assert!((600 << 10..1_000 << 10).contains(&bytes), "{bytes} bytes");
@@ -130,7 +130,7 @@ mod tests {
 
     #[test]
     fn large_send_rate_of_zero_produces_no_large_items() {
-        assert!(chosen(0).iter().all(|batch| batch.large_bytes() == 0));
+        assert!(chosen(0).iter().all(|batch| batch.total_bytes_of_large_items() == 0));
     }
 
     #[test]
@@ -142,7 +142,7 @@ mod tests {
             mixed.0.splice(0..0, [(Value { writer: 2, serial: 1 }, again); 3]);
             sizes.choose(&mut mixed);
             assert!(mixed.0[..3].iter().all(|(_, options)| *options == again));
-            assert_eq!(mixed.large_bytes(), MAX_LARGE_BYTES);
+            assert_eq!(mixed.total_bytes_of_large_items(), MAX_LARGE_BYTES);
         }
     }
 

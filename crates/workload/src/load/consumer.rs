@@ -95,12 +95,12 @@ pub fn receive_request(room: &str, queue: u16, most: u32, wait: Duration, lease:
 
 /// Converts a receive response to its history record: the revision and the deliveries.
 pub fn received(response: &ReceiveItemsResponse) -> (u64, Answer) {
-    let deliveries = response.deliveries.iter().map(delivery_record).collect();
+    let deliveries = response.deliveries.iter().map(delivery_to_history_record).collect();
     (response.revision, Answer::Received { deliveries })
 }
 
 /// Converts one delivery to its history record.
-pub fn delivery_record(delivered: &Delivered) -> Received {
+pub fn delivery_to_history_record(delivered: &Delivered) -> Received {
     Received {
         delivery: delivery(delivered),
         value: Value::parse_from_body(&delivered.body),

@@ -56,7 +56,7 @@ pub async fn edit(mut actor: Actor) {
 
 impl DocumentEditor {
     fn new(actor: &Actor, document: u16) -> DocumentEditor {
-        let writer = actor.recorder.next_writer();
+        let writer = actor.recorder.allocate_writer_number();
         DocumentEditor { document, writer, serial: 0, replica: Replica::new(YjsClient(u64::from(writer))) }
     }
 

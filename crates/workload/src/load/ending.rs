@@ -97,7 +97,7 @@ pub async fn drain(
 
 /// Returns an actor that records the calls of this phase. It takes no turns, because the workload has stopped.
 fn final_actor(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
-    let number = recorder.next_actor();
+    let number = recorder.allocate_actor_number();
     Actor {
         number,
         room,

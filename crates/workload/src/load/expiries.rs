@@ -179,7 +179,7 @@ async fn read(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str
 
 /// Fills the queue, then keeps sending single items at a low rate.
 async fn fill(mut actor: Actor, items: u32) {
-    let (writer, mut serial) = (actor.recorder.next_writer(), 0);
+    let (writer, mut serial) = (actor.recorder.allocate_writer_number(), 0);
     while actor.turn().await {
         let count = items.saturating_sub(serial).clamp(1, FILL);
         let batch = Batch::plain((serial + 1..=serial + count).map(|serial| Value { writer, serial }));

@@ -27,7 +27,7 @@ const LEAVING: usize = 5;
 const COPY_CLIENTS: u64 = 1 << 40;
 
 /// Follows the room's log through a dedicated gRPC stream.
-pub async fn follow_stream(mut actor: Actor) -> Transcript {
+pub async fn follow_message_log_by_stream(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while actor.turn().await {
         let Ok(mut stream) = transcript.open(&actor.client, &actor.name).await else { continue };
@@ -44,14 +44,15 @@ pub async fn follow_stream(mut actor: Actor) -> Transcript {
 }
 
 /// Follows the room's log through a subscription in a dedicated session.
-pub async fn follow_in_session(mut actor: Actor) -> Transcript {
+pub async fn follow_message_log_in_session(mut actor: Actor) -> Transcript {
     let mut transcript = Transcript::new(&actor);
     while let Some(attached) = actor.attach().await {
-        let (resource, after_revision) = (format!("{}/messages", actor.name), transcript.resume_revision());
+        let (resource, after_revision) =
+            (format!("{}/messages", actor.name), transcript.count_resume_and_get_last_revision());
         let subscribe = Subscribe { resource, after_revision, ..Default::default() };
         match attached.session.subscribe(subscribe).await {
             Ok(mut subscription) => listen(&mut actor, &mut subscription, &mut transcript).await,
-            Err(error) => transcript.record_lost_revision_error(&error),
+            Err(error) => transcript.record_error_if_server_lost_a_revision(&error),
         }
         attached.close().await;
     }
@@ -82,17 +83,20 @@ impl Transcript {
     }
 
     /// Returns the revision to resume after, and counts the resumption.
-    fn resume_revision(&mut self) -> u64 {
+    fn count_resume_and_get_last_revision(&mut self) -> u64 {
         self.resumes += u32::from(self.complete_to > 0);
         self.complete_to
     }
 
     async fn open(&mut self, client: &Client, room: &str) -> Result<EventStream<FollowMessagesRequest>, ClientError> {
-        let request = FollowMessagesRequest { parent: room.to_owned(), after_revision: self.resume_revision() };
+        let request = FollowMessagesRequest {
+            parent: room.to_owned(),
+            after_revision: self.count_resume_and_get_last_revision(),
+        };
         match client.follow_messages(request).await {
             Ok(stream) => Ok(stream.reconnecting(RECONNECT_FOR)),
             Err(error) => {
-                self.record_lost_revision_error(&error);
+                self.record_error_if_server_lost_a_revision(&error);
                 Err(error)
             }
         }
@@ -103,7 +107,7 @@ impl Transcript {
         let update = match told {
             None => return false,
             Some(Err(error)) => {
-                self.record_lost_revision_error(&error);
+                self.record_error_if_server_lost_a_revision(&error);
                 return false;
             }
             Some(Ok(update)) => update,
@@ -127,7 +131,7 @@ impl Transcript {
 
     /// Adds the error to `breaks` if its code shows that the server has lost a revision that it had already sent to
     /// this subscriber.
-    fn record_lost_revision_error(&mut self, error: &ClientError) {
+    fn record_error_if_server_lost_a_revision(&mut self, error: &ClientError) {
         if denies_earlier_revision(error) {
             self.breaks.push(format!("after {}: {error}", self.complete_to));
         }
@@ -160,7 +164,7 @@ pub struct Copy {
 }
 
 /// Keeps a document open and applies its updates until the run stops.
-pub async fn keep_open(mut actor: Actor, document: u16) -> Copy {
+pub async fn keep_document_open(mut actor: Actor, document: u16) -> Copy {
     let mut copy = Copy::new(actor.room, document, format!("kept open by {}", actor.number), u64::from(actor.number));
     while actor.turn().await {
         let Ok(stream) = copy.open(&actor.client, &actor.name).await else { continue };
@@ -226,7 +230,7 @@ impl Copy {
             }
         }
         let mut text = self.replica.text(ROOT);
-        if self.replica.has_pending() {
+        if self.replica.has_updates_awaiting_dependencies() {
             self.broken.get_or_insert("updates that build on others which are missing".to_owned());
         }
         if let Some(broken) = &self.broken {

@@ -29,7 +29,7 @@ fn posted(response: &PostMessageResponse) -> (u64, Answer) {
 /// Posts bursts of messages through a session. After each burst, the actor reads the room's revision, which must be at
 /// least the revision of each post in the burst.
 pub async fn post_in_session(mut actor: Actor) {
-    let (writer, mut serial) = (actor.recorder.next_writer(), 0);
+    let (writer, mut serial) = (actor.recorder.allocate_writer_number(), 0);
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {
             let burst = 1 + actor.dice.roll(BURST) as u32;
@@ -63,8 +63,8 @@ async fn get_room(actor: &Actor, attached: &Attached) -> CallResult<GetRoomRespo
 /// Posts messages by unary calls with a request id. The history records a call and its retries after lost replies as
 /// one operation. Sometimes the actor repeats an acknowledged call, and records the repetition as a separate operation.
 /// The repetition must get the same reply as the original call.
-pub async fn post_by_calls(mut actor: Actor) {
-    let (writer, mut serial) = (actor.recorder.next_writer(), 0);
+pub async fn post_by_unary_calls(mut actor: Actor) {
+    let (writer, mut serial) = (actor.recorder.allocate_writer_number(), 0);
     while actor.turn().await {
         serial += 1;
         let value = Value { writer, serial };
@@ -96,7 +96,7 @@ async fn call(actor: &Actor, value: Value) -> Result<PostMessageResponse, Client
 
 /// Posts `posts` messages concurrently, each in its own call.
 pub async fn flood(actor: Actor, posts: u32) {
-    let writer = actor.recorder.next_writer();
+    let writer = actor.recorder.allocate_writer_number();
     let post = async |serial: u32| {
         let value = Value { writer, serial };
         let request = request(&actor.name, value, format!("flood-{value}"));

@@ -15,7 +15,7 @@ use conclave_types::YjsClient;
 use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
-use super::reply::outcome_of;
+use super::reply::classify_client_error;
 use crate::history::{Outcome, RareCall, RareOutcome};
 use crate::news::ROOT;
 
@@ -187,7 +187,7 @@ impl Actor {
         asked: impl Future<Output = Result<T, ClientError>>,
         says: impl FnOnce(&T) -> RareOutcome,
     ) -> Option<T> {
-        let open = self.recorder.invoke_rare(self.number, call);
+        let open = self.recorder.record_rare_operation_start(self.number, call);
         let answer = timeout(ANSWER_WITHIN, asked).await;
         let told = match &answer {
             Err(_late) => RareOutcome::Unknown("no answer in time".to_owned()),
@@ -204,7 +204,7 @@ fn refusal(error: &ClientError) -> RareOutcome {
         Some(ErrorReason::RoomNotFound) => RareOutcome::Absent,
         Some(ErrorReason::RoomExists) => RareOutcome::Present,
         Some(ErrorReason::EtagMismatch) => RareOutcome::Mismatch,
-        _ => match outcome_of(error) {
+        _ => match classify_client_error(error) {
             Outcome::Refused { reason } => RareOutcome::Refused(reason),
             _ => RareOutcome::Unknown(error.to_string()),
         },

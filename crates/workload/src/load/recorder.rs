@@ -55,15 +55,15 @@ impl Recorder {
         u64::try_from(self.clock.monotonic().saturating_sub(self.began).as_micros()).unwrap_or(u64::MAX)
     }
 
-    pub fn next_actor(&self) -> u32 {
+    pub fn allocate_actor_number(&self) -> u32 {
         self.actors.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub fn next_writer(&self) -> u32 {
+    pub fn allocate_writer_number(&self) -> u32 {
         self.writers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    pub fn next_session(&self) -> u32 {
+    pub fn allocate_session_number(&self) -> u32 {
         self.sessions.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -101,7 +101,7 @@ impl Recorder {
     }
 
     /// Records that a consumer opens a stream. Returns the time.
-    pub fn open_stream(&self, consuming: &Consuming) -> u64 {
+    pub fn record_stream_opened(&self, consuming: &Consuming) -> u64 {
         let mut history = self.lock();
         let now = self.now();
         history.consumptions[consuming.0].streams.push(now);
@@ -126,7 +126,7 @@ impl Recorder {
     }
 
     /// Records the invocation of one of the less frequent operations.
-    pub fn invoke_rare(&self, actor: u32, call: RareCall) -> Open {
+    pub fn record_rare_operation_start(&self, actor: u32, call: RareCall) -> Open {
         let told = RareOutcome::Unknown("no answer until the end".to_owned());
         let mut history = self.lock();
         let invoked = self.now();

@@ -24,7 +24,7 @@ impl<T> CallResult<T> {
 
 /// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. If an operation that
 /// took effect were recorded as rejected, the checker would wrongly report its data as a violation.
-pub fn outcome_of(error: &ClientError) -> Outcome {
+pub fn classify_client_error(error: &ClientError) -> Outcome {
     if let Some(entry_revision) = revision_in(error, ErrorReason::ConditionFailed) {
         return Outcome::ConditionFailed { entry_revision };
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     fn outcome(status: impl Into<Status>) -> Outcome {
-        outcome_of(&ClientError::from(status.into()))
+        classify_client_error(&ClientError::from(status.into()))
     }
 
     #[test]

@@ -28,7 +28,8 @@ const GROUPS: usize = 3;
 const DELAY: Duration = Duration::from_secs(5);
 
 pub async fn send(mut actor: Actor) {
-    let mut items = Items { writer: actor.recorder.next_writer(), serial: 0, sends: 0, last: Batch::default() };
+    let mut items =
+        Items { writer: actor.recorder.allocate_writer_number(), serial: 0, sends: 0, last: Batch::default() };
     loop {
         let Some(attached) = actor.attach().await else { return };
         for _ in 0..TURNS {

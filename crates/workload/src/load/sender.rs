@@ -20,7 +20,7 @@ pub fn sent(response: &SendItemsResponse) -> (u64, Answer) {
 }
 
 pub async fn send(mut actor: Actor) {
-    let mut values = Values { writer: actor.recorder.next_writer(), serial: 0 };
+    let mut values = Values { writer: actor.recorder.allocate_writer_number(), serial: 0 };
     loop {
         let Some(attached) = actor.attach().await else { return };
         for _ in 0..TURNS {
@@ -54,7 +54,7 @@ pub async fn send(mut actor: Actor) {
 /// Sends maximum-size items, one call at a time. The data is meant to make the hosts flush their memtables to SST
 /// files.
 pub async fn send_max_size_items(actor: Actor, calls: u32) {
-    let writer = actor.recorder.next_writer();
+    let writer = actor.recorder.allocate_writer_number();
     for call in 0..calls {
         if *actor.stopped.borrow() {
             return;

@@ -10,7 +10,7 @@ use conclave_proto::v1::event::Kind;
 use tokio::time::timeout;
 
 use super::actor::{ANSWER_WITHIN, Actor};
-use super::consumer::{LEASE, delivery, delivery_record};
+use super::consumer::{LEASE, delivery, delivery_to_history_record};
 use super::delivery_actions::DeliveryActions;
 use super::queue_name;
 use super::queues::OPTIONS_QUEUE;
@@ -26,7 +26,7 @@ pub async fn consume(mut actor: Actor) {
     let consuming = actor.recorder.consume(actor.number, actor.room, OPTIONS_QUEUE, LEASE);
     let mut actions = DeliveryActions::default();
     while actor.turn().await {
-        let asked = actor.recorder.open_stream(&consuming);
+        let asked = actor.recorder.record_stream_opened(&consuming);
         let opened = timeout(ANSWER_WITHIN, actor.client.consume_items(request(&actor))).await;
         let Ok(Ok(mut stream)) = opened else { continue };
         while next(&mut actor, &mut stream, &consuming, asked, &mut actions).await {}
@@ -80,7 +80,7 @@ fn take(
     let Ok(events) = batch.events() else { return false };
     for event in events {
         let Some(Kind::Delivery(delivered)) = event.kind else { continue };
-        let (at, received) = (actor.recorder.now(), delivery_record(&delivered));
+        let (at, received) = (actor.recorder.now(), delivery_to_history_record(&delivered));
         let revision = (event.revision > 0).then_some(event.revision);
         actor.recorder.hand(consuming, StreamDelivery { asked, at, revision, received });
         actions.decide(actor, delivery(&delivered));

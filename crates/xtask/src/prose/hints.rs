@@ -31,10 +31,10 @@ const HOUSE_WORDS: [(&[&str], &str); 17] = [
 
 /// Returns two lines of statistics: one on doc comments that open with a question word, and one on project jargon.
 pub fn hints(sources: &[Source]) -> [String; 2] {
-    [question_word_hint(sources), jargon_hint(sources)]
+    [question_word_summary_line(sources), jargon_summary_line(sources)]
 }
 
-fn question_word_hint(sources: &[Source]) -> String {
+fn question_word_summary_line(sources: &[Source]) -> String {
     let comments: Vec<_> = sources.iter().flat_map(Source::passages).filter(|found| found.is_doc_comment).collect();
     let first_words = comments.iter().filter_map(|comment| comment.text.split([' ', ',', ':']).next());
     let questions = first_words.filter(|word| QUESTION_WORDS.contains(word)).count();
@@ -43,7 +43,7 @@ fn question_word_hint(sources: &[Source]) -> String {
 }
 
 /// Counts the remaining uses of project jargon. Searches whole files, so identifiers and string literals count too.
-fn jargon_hint(sources: &[Source]) -> String {
+fn jargon_summary_line(sources: &[Source]) -> String {
     let mut found: BTreeMap<(&str, &str), usize> = BTreeMap::new();
     for source in sources.iter().filter(|source| source.path != file!()) {
         let words = words(&source.text);

@@ -11,13 +11,14 @@ const PRESENT: &str = "{}";
 
 /// Removes the state's largest values until it fits in `max` bytes. `max` must be at least 2.
 pub fn reduce(state: &str, max: usize) -> String {
-    let reduced = serde_json::from_str(state).ok().map(|state| without_largest(state, max).to_string());
+    let reduced =
+        serde_json::from_str(state).ok().map(|state| remove_largest_values_until_fits(state, max).to_string());
     reduced.filter(|reduced| reduced.len() <= max).unwrap_or_else(|| PRESENT.to_owned())
 }
 
 /// Removes the largest values until the state fits in `max` bytes. Fields of nested objects are removed individually,
 /// and an array is removed as a whole.
-fn without_largest(mut state: Value, max: usize) -> Value {
+fn remove_largest_values_until_fits(mut state: Value, max: usize) -> Value {
     let mut sizes = Vec::new();
     measure(&state, &mut sizes);
     sizes.sort_unstable();

@@ -54,7 +54,7 @@ impl OutgoingUpdates {
     }
 
     /// True if a queued update exceeds `UPDATE_PART_BYTES`. Splitting an update of that size takes noticeable CPU time.
-    pub fn is_large(&self) -> bool {
+    pub fn has_large_queued_update(&self) -> bool {
         self.waiting.iter().any(|update| update.len() > UPDATE_PART_BYTES)
     }
 
@@ -90,7 +90,7 @@ fn pieces(update: Bytes) -> Vec<Bytes> {
 }
 
 impl Kept {
-    pub fn already_contain(&self, answer: &[u8]) -> bool {
+    pub fn already_contain_sync_step_2(&self, answer: &[u8]) -> bool {
         // If the editor's sync step 2 is malformed, treat it as having new content. The validation that follows then
         // reports the error.
         is_redundant_update(self.updates.iter().map(Bytes::as_ref), answer).unwrap_or(false)

@@ -165,7 +165,7 @@ impl Pushes {
 
     /// True if the gateway has so many unacknowledged replies from the room that it must send a frame just to
     /// acknowledge them.
-    pub fn owes_acknowledgement(&self) -> bool {
+    pub fn must_acknowledge_replies(&self) -> bool {
         self.owed_frames >= MAX_OWED_FRAMES || self.owed_bytes >= MAX_OWED_BYTES
     }
 }

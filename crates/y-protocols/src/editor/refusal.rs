@@ -38,7 +38,7 @@ impl Refusal {
     }
 
     /// Records that the rejected updates can be saved once all hosts are upgraded.
-    pub fn wait_for_upgrade(&mut self) {
+    pub fn retry_after_cluster_upgrade(&mut self) {
         self.ends_with_an_upgrade = true;
     }
 

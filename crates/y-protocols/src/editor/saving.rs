@@ -35,7 +35,7 @@ impl Editor {
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
-            Some(told) => told.already_contain(&update),
+            Some(told) => told.already_contain_sync_step_2(&update),
             // The gateway has no copies of the updates that it sent, so it cannot check whether the deletions are new.
             // If the sync step 2 of a read-only editor has only deletions, assume that the room already has them.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
@@ -44,22 +44,22 @@ impl Editor {
             return self.accept(origin, out);
         }
         if self.options.read_only {
-            return self.report_refusal("the token allows to read the document, not to edit it", messages, out);
+            return self.report_rejected_update("the token allows to read the document, not to edit it", messages, out);
         }
         // Strip deleted content from a sync step 2, so that the room does not have to store it. For example, after the
         // user undoes a paste, Yjs still sends the pasted content in every step 2 while a redo is possible.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
-            Ok(accepted) if self.needs_upgrade(&accepted) => self.hold(messages, out),
-            Ok(accepted) => self.push_accepted(accepted, origin, out),
+            Ok(accepted) if self.omits_value_only_until_upgrade(&accepted) => self.hold(messages, out),
+            Ok(accepted) => self.push_validated_update_parts(accepted, origin, out),
             Err(error) => self.refuse(&error.to_string(), messages, out),
         }
     }
 
     /// True if `accepted` omits a value only because some host still runs an older version with a lower size limit. The
     /// value stays unsaved in the editor until all hosts are upgraded.
-    fn needs_upgrade(&self, accepted: &Accepted) -> bool {
+    fn omits_value_only_until_upgrade(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
             _ => false,
@@ -67,13 +67,13 @@ impl Editor {
         self.max_update_bytes < MAX_UPDATE_BYTES && accepted.left_out.iter().any(is_for_later)
     }
 
-    fn push_accepted(&mut self, accepted: Accepted, origin: Origin, out: &mut Outputs) {
+    fn push_validated_update_parts(&mut self, accepted: Accepted, origin: Origin, out: &mut Outputs) {
         let Accepted { parts, left_out, repair, missing } = accepted;
-        self.report_left_out(&left_out, out);
+        self.report_omitted_update_parts(&left_out, out);
         out.to_editor.extend(repair.map(|repair| self.options.dialect.update(&repair)));
         if origin.is_answer {
             if self.missing.is_empty() && !missing.is_empty() {
-                self.report_reason(HOLES, out);
+                self.tell_editor_why_not_saved(HOLES, out);
             }
             self.missing = missing;
         }
@@ -81,11 +81,11 @@ impl Editor {
             return self.accept(origin, out);
         }
         self.pushes.enter(parts, origin);
-        self.send_pushes(out);
+        self.send_queued_parts_to_room(out);
     }
 
     /// Tells the editor why parts of its update were not saved. Sends each distinct reason once.
-    fn report_left_out(&self, parts: &[LeftOut], out: &mut Outputs) {
+    fn report_omitted_update_parts(&self, parts: &[LeftOut], out: &mut Outputs) {
         let mut reasons: Vec<String> = Vec::new();
         for reason in parts.iter().map(LeftOut::to_string) {
             if reasons.len() == MAX_REASONS {
@@ -96,12 +96,12 @@ impl Editor {
                 reasons.push(reason);
             }
         }
-        reasons.iter().for_each(|reason| self.report_reason(reason, out));
+        reasons.iter().for_each(|reason| self.tell_editor_why_not_saved(reason, out));
     }
 
     /// Reports to the editor why a change was not saved. Hocuspocus has no message type for rejections, so a Hocuspocus
     /// editor gets the reason in a stateless (application-defined) message.
-    fn report_reason(&self, reason: &str, out: &mut Outputs) {
+    fn tell_editor_why_not_saved(&self, reason: &str, out: &mut Outputs) {
         let dialect = &self.options.dialect;
         out.to_editor.extend(dialect.refused(reason).or_else(|| {
             let payload = serde_json::json!({ "type": LEFT_OUT_TYPE, "reason": reason });
@@ -109,7 +109,7 @@ impl Editor {
         }));
     }
 
-    pub(super) fn send_pushes(&mut self, out: &mut Outputs) {
+    pub(super) fn send_queued_parts_to_room(&mut self, out: &mut Outputs) {
         while let Some(update) = self.pushes.next(self.sequence + 1) {
             self.sequence += 1;
             let push = PushUpdateRequest {
@@ -167,7 +167,7 @@ impl Editor {
         // all old deletions.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::note_retry_may_succeed);
-            self.retry_refused(out);
+            self.ask_editor_to_resend_rejected_updates(out);
         }
     }
 
@@ -184,18 +184,18 @@ impl Editor {
     /// Rejects an update as non-retryable and reports the reason.
     fn refuse(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         self.refused.get_or_insert_default().add(reason, messages);
-        self.report_refusal(reason, messages, out);
+        self.report_rejected_update(reason, messages, out);
     }
 
     /// Rejects an update for now. The gateway asks the editor to resend the update after the cluster is upgraded.
     fn hold(&mut self, messages: u64, out: &mut Outputs) {
         self.refuse(UPGRADED, messages, out);
-        self.refused.iter_mut().for_each(Refusal::wait_for_upgrade);
+        self.refused.iter_mut().for_each(Refusal::retry_after_cluster_upgrade);
     }
 
-    fn report_refusal(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
+    fn report_rejected_update(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         if self.told.as_deref() != Some(reason) {
-            self.report_reason(reason, out);
+            self.tell_editor_why_not_saved(reason, out);
             self.told = Some(reason.to_owned());
         }
         self.send_sync_status(false, messages, out);

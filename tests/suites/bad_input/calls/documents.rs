@@ -12,8 +12,8 @@ use tonic::Code;
 
 use super::{Call, call};
 use crate::expected::{
-    ahead, bad_name, invalid, invalid_yjs_update, need_sync_error, no_document, other_room_error, refused,
-    request_too_large, too_large,
+    ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
+    refused, request_names_other_room_error, request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -77,20 +77,25 @@ pub fn attacks() -> Vec<Call> {
     let huge = push(DOCUMENT, vec![0; MAX_UNARY_BYTES].into());
     let huge_bytes = huge.encoded_len();
     let mut all: Vec<Call> = updates::refused().into_iter().map(pushed).collect();
-    all.extend(updates::refused_vectors().into_iter().map(asked));
+    all.extend(updates::invalid_state_vectors().into_iter().map(asked));
     all.extend([
         call("an update over 3 MiB", PUSH, over, too_large("update", MAX_UPDATE_BYTES, MAX_UPDATE_BYTES + 1)),
         call("an update over 4 MiB", PUSH, huge, request_too_large("request", MAX_UNARY_BYTES, huge_bytes)),
-        call("an update whose parent is missing", PUSH, push(DOCUMENT, updates::orphan(77, 3)), need_sync_error()),
+        call(
+            "an update whose parent is missing",
+            PUSH,
+            push(DOCUMENT, updates::orphan(77, 3)),
+            missing_dependencies_error(),
+        ),
     ]);
     all
 }
 
 pub fn names() -> Vec<Call> {
     let at = |path: &str| format!("{ROOM}/documents/{path}");
-    let bad = || bad_name("document");
+    let bad = || invalid_name_error("document");
     let crooked = at("a/../b");
-    let resource = |name, method, request| call(name, method, request, bad_name("resource"));
+    let resource = |name, method, request| call(name, method, request, invalid_name_error("resource"));
     let mut all: Vec<Call> =
         INVALID_PATHS.map(|(name, path)| call(name, PUSH, push(&at(path), updates::letter(9)), bad())).into();
     all.extend([
@@ -103,8 +108,8 @@ pub fn names() -> Vec<Call> {
         call("a crooked path to show oneself in", SEND_AWARENESS, awareness(&crooked, Bytes::new()), bad()),
         resource("a push to a room", PUSH, push(ROOM, updates::letter(9))),
         resource("a push to a queue", PUSH, push("rooms/here/queues/jobs", updates::letter(9))),
-        call("a room to open", OPEN, open(ROOM), bad_name("resource")),
-        call("a document to list", LIST_DOCUMENTS, list(DOCUMENT, 0, ""), bad_name("resource")),
+        call("a room to open", OPEN, open(ROOM), invalid_name_error("resource")),
+        call("a document to list", LIST_DOCUMENTS, list(DOCUMENT, 0, ""), invalid_name_error("resource")),
     ]);
     all
 }
@@ -140,15 +145,25 @@ pub fn missing() -> Vec<Call> {
     let orphan = PushUpdateRequest { create: Some(false), ..push(MISSING, updates::orphan(9, 3)) };
     let open_there = OpenDocumentRequest { create: Some(false), ..open(MISSING) };
     vec![
-        call("a push to a missing document", PUSH, push_there, no_document()),
-        call("a late push to a missing document", PUSH, orphan, no_document()),
-        call("a missing document to open", OPEN, open_there, no_document()),
-        call("a missing document to describe", DESCRIBE, describe(MISSING), no_document()),
-        call("a missing document to rename", RENAME, rename(MISSING, "rooms/here/documents/new"), no_document()),
-        call("a missing document to delete", DELETE_DOCUMENT, delete(MISSING), no_document()),
-        call("awareness in a missing document", SEND_AWARENESS, awareness(MISSING, Bytes::new()), no_document()),
+        call("a push to a missing document", PUSH, push_there, document_not_found_error()),
+        call("a late push to a missing document", PUSH, orphan, document_not_found_error()),
+        call("a missing document to open", OPEN, open_there, document_not_found_error()),
+        call("a missing document to describe", DESCRIBE, describe(MISSING), document_not_found_error()),
+        call(
+            "a missing document to rename",
+            RENAME,
+            rename(MISSING, "rooms/here/documents/new"),
+            document_not_found_error(),
+        ),
+        call("a missing document to delete", DELETE_DOCUMENT, delete(MISSING), document_not_found_error()),
+        call(
+            "awareness in a missing document",
+            SEND_AWARENESS,
+            awareness(MISSING, Bytes::new()),
+            document_not_found_error(),
+        ),
         call("a renaming onto another document", RENAME, rename(DOCUMENT, "rooms/here/documents/other"), exists()),
-        call("a renaming into another room", RENAME, rename(DOCUMENT, there), other_room_error()),
+        call("a renaming into another room", RENAME, rename(DOCUMENT, there), request_names_other_room_error()),
         call("a push in an unknown room", PUSH, push(nowhere, letter()), no_room()),
         call("a document of an unknown room to open", OPEN, open(nowhere), no_room()),
         call("a document of an unknown room to describe", DESCRIBE, describe(nowhere), no_room()),
@@ -160,7 +175,7 @@ pub fn missing() -> Vec<Call> {
             "a document that only another room has",
             DESCRIBE,
             describe(&document_path_in_room(OTHER_ROOM)),
-            no_document(),
+            document_not_found_error(),
         ),
     ]
 }

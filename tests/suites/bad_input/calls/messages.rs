@@ -15,7 +15,7 @@ use prost_types::Duration;
 use tonic::Code;
 
 use super::{Call, UPDATE, call, update};
-use crate::expected::{Expected, ahead, bad_name, invalid, nobody, refused, too_large};
+use crate::expected::{Expected, ahead, invalid, invalid_name_error, nobody, refused, too_large};
 use crate::place::{DOCUMENT, ROOM};
 
 pub const POST: &str = "MessagingService/PostMessage";
@@ -131,7 +131,7 @@ pub fn cursors() -> Vec<Call> {
 
 pub fn names() -> Vec<Call> {
     let no_room = || refused(Code::NotFound, Reason::RoomNotFound);
-    let (nowhere, resource) = ("rooms/nowhere", || bad_name("resource"));
+    let (nowhere, resource) = ("rooms/nowhere", || invalid_name_error("resource"));
     let new = || message("bad");
     vec![
         call("a post to an unknown room", POST, post(nowhere, new()), no_room()),
@@ -144,7 +144,7 @@ pub fn names() -> Vec<Call> {
         call("a message in a document", SEND_EPHEMERAL, ephemeral(DOCUMENT, new(), &[]), resource()),
         call("listening in a document", RECEIVE_EPHEMERAL, listen(DOCUMENT, ""), resource()),
         call("a document to watch as a room", WATCH, watch(DOCUMENT, 0, &[]), resource()),
-        call("a post to a bad name", POST, post("rooms/Here", new()), bad_name("room")),
+        call("a post to a bad name", POST, post("rooms/Here", new()), invalid_name_error("room")),
     ]
 }
 

@@ -12,7 +12,7 @@ use tonic::Code;
 
 use super::messages::UNKNOWN_UID;
 use super::{Call, call};
-use crate::expected::{Expected, bad_name, invalid, nobody, refused, too_large};
+use crate::expected::{Expected, invalid, invalid_name_error, nobody, refused, too_large};
 use crate::place::{DOCUMENT, ROOM};
 
 pub const ATTACH: &str = "ParticipantService/AttachParticipant";
@@ -57,9 +57,13 @@ pub fn invalid_attach_requests() -> Vec<(&'static str, AttachParticipantRequest,
         named("one's own name and nothing behind it", "admin#"),
         named("one's own name in capitals", "ADMIN"),
         named("a name with a slash that is not one's own", "a/b"),
-        ("one's own name and a slash", attach("admin#a/b"), bad_name("participant")),
-        ("one's own name and a line end", attach("admin#\n"), bad_name("participant")),
-        ("one's own name and too much", attach(&format!("admin#{}", "x".repeat(123))), bad_name("participant")),
+        ("one's own name and a slash", attach("admin#a/b"), invalid_name_error("participant")),
+        ("one's own name and a line end", attach("admin#\n"), invalid_name_error("participant")),
+        (
+            "one's own name and too much",
+            attach(&format!("admin#{}", "x".repeat(123))),
+            invalid_name_error("participant"),
+        ),
         ("a role over 63 bytes", role, too_large("role", MAX_ROLE_BYTES, MAX_ROLE_BYTES + 1)),
         ("65 attributes", with(attributes(65, 3, 1)), over(MAX_LABELS, 65)),
         ("an attribute's long key", with(attributes(1, key + 1, 1)), over(key, key + 1)),
@@ -95,7 +99,7 @@ pub fn others() -> Vec<Call> {
     let (nowhere, absent) = ("rooms/nowhere", "rooms/here/participants/nobody");
     let attach_nowhere = AttachParticipantRequest { parent: nowhere.into(), ..attach("") };
     let attach_to_document = AttachParticipantRequest { parent: DOCUMENT.into(), ..attach("") };
-    let resource = || bad_name("resource");
+    let resource = || invalid_name_error("resource");
     vec![
         call("a page of 1,001 participants", LIST_PARTICIPANTS, page(1_001, ""), invalid("page_size")),
         call("a page token of participants that is none", LIST_PARTICIPANTS, page(0, "a/b"), invalid("page_token")),
@@ -103,7 +107,12 @@ pub fn others() -> Vec<Call> {
         call("a detaching without a uid", DETACH, detach(absent, ""), nobody("nobody")),
         call("a detaching by what is no uid", DETACH, detach(absent, "x"), invalid("uid")),
         call("a detaching of a room", DETACH, detach(ROOM, ""), resource()),
-        call("a detaching of a bad name", DETACH, detach("rooms/here/participants/a/b", ""), bad_name("participant")),
+        call(
+            "a detaching of a bad name",
+            DETACH,
+            detach("rooms/here/participants/a/b", ""),
+            invalid_name_error("participant"),
+        ),
         call("attaching to a document", ATTACH, attach_to_document, resource()),
         call("participants of a document", LIST_PARTICIPANTS, list(DOCUMENT), resource()),
         call("a document's participants to watch", WATCH_PARTICIPANTS, watch(DOCUMENT), resource()),

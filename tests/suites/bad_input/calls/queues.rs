@@ -16,7 +16,7 @@ use tonic::Code;
 
 use super::from_frame::unary;
 use super::{Call, ack, bytes, call, receive, send};
-use crate::expected::{Expected, bad_name, invalid, needs, refused, too_large};
+use crate::expected::{Expected, invalid, invalid_name_error, needs, refused, too_large};
 use crate::place::{QUEUE, ROOM};
 
 pub const CONSUME: &str = "QueueService/ConsumeItems";
@@ -37,7 +37,7 @@ pub fn table() -> Vec<Call> {
         bytes(name, method, vec![request], expected)
     };
     let mut all: Vec<Call> = mistakes().into_iter().map(call_of).collect();
-    all.extend(invalid_calls_without_frame_form());
+    all.extend(invalid_calls_not_tested_as_session_frames());
     all
 }
 
@@ -85,7 +85,7 @@ pub fn consume(queue: &str) -> ConsumeItemsRequest {
 
 /// Returns a request that moves items to another queue. It must be refused for a token that may receive from the source
 /// queue but may not send to the destination.
-pub fn move_without_send_scope() -> Call {
+pub fn move_items_call_without_send_permission() -> Call {
     let (method, request) = unary(move_items(QUEUE, NOTHING));
     bytes("a move to where one may not send", method, vec![request], needs("queues.send"))
 }
@@ -120,7 +120,7 @@ fn missing() -> Vec<Mistake> {
         ("rates of a queue with a bad name", stats(BAD_NAME)),
     ];
     let rows = rows.into_iter().map(|(name, body)| (name, body, no_queue()));
-    rows.chain(crooked.into_iter().map(|(name, body)| (name, body, bad_name("queue")))).collect()
+    rows.chain(crooked.into_iter().map(|(name, body)| (name, body, invalid_name_error("queue")))).collect()
 }
 
 /// Returns requests with delivery ids that the queue never issued. The queue has issued no ids at all, because no
@@ -140,7 +140,7 @@ fn forged() -> Vec<Mistake> {
 }
 
 fn items() -> Vec<Mistake> {
-    let one = |name, item: NewItem, expected| (name, send_one(item), expected);
+    let one = |name, item: NewItem, expected| (name, request_to_send_one_item(item), expected);
     let field = |name, item, field: &str| one(name, item, invalid(&format!("items[0].{field}")));
     let priority = |priority| NewItem { priority, ..item() };
     let at = |seconds, nanos| NewItem { deliver_time: Some(Timestamp { seconds, nanos }), ..item() };
@@ -191,7 +191,7 @@ fn json() -> Vec<Mistake> {
         .flat_map(|(name, body)| {
             ["application/json", "application/foo+json", "Application/JSON; charset=utf-8"].map(|kind| {
                 let item = NewItem { body: body.clone(), content_type: kind.into(), ..Default::default() };
-                (name, send_one(item), invalid("items[0].body"))
+                (name, request_to_send_one_item(item), invalid("items[0].body"))
             })
         })
         .collect()
@@ -278,11 +278,15 @@ fn settings() -> Vec<Mistake> {
         others.into_iter().map(|(name, settings, field)| (name, settings, invalid(&format!("settings.{field}")))),
     );
     told.extend([
-        ("dead letters in a queue with a slash", dead_letters_to("a/b"), bad_name("settings.dead_letter_queue")),
+        (
+            "dead letters in a queue with a slash",
+            dead_letters_to("a/b"),
+            invalid_name_error("settings.dead_letter_queue"),
+        ),
         (
             "dead letters in a queue of 129 bytes",
             dead_letters_to(&"q".repeat(129)),
-            bad_name("settings.dead_letter_queue"),
+            invalid_name_error("settings.dead_letter_queue"),
         ),
     ]);
     let mut all: Vec<Mistake> = told
@@ -316,7 +320,7 @@ fn invalid_queue_management_requests() -> Vec<Mistake> {
     vec![
         ("a queue deleted with its item", delete(QUEUE), refused(Code::FailedPrecondition, Reason::QueueNotEmpty)),
         ("a move to itself", move_items(QUEUE, QUEUE), invalid("destination")),
-        ("a move to a name without its room", move_items(QUEUE, "jobs"), bad_name("resource")),
+        ("a move to a name without its room", move_items(QUEUE, "jobs"), invalid_name_error("resource")),
         ("129 items to move", moved(129), too_large("max_items", batch, batch + 1)),
         ("1,001 items to discard", purge(QUEUE, 1_001), invalid("max_items")),
         ("get item 0", get_item(QUEUE, 0), invalid("item")),
@@ -331,7 +335,7 @@ fn invalid_queue_management_requests() -> Vec<Mistake> {
     ]
 }
 
-fn invalid_calls_without_frame_form() -> Vec<Call> {
+fn invalid_calls_not_tested_as_session_frames() -> Vec<Call> {
     let (method, elsewhere) = unary(move_items(QUEUE, THERE));
     let consuming = |name, request, expected| call(name, CONSUME, request, expected);
     let mut all = vec![
@@ -341,10 +345,10 @@ fn invalid_calls_without_frame_form() -> Vec<Call> {
         consuming(
             "a consumer with a slash",
             ConsumeItemsRequest { consumer: "a/b".into(), ..consume(QUEUE) },
-            bad_name("consumer"),
+            invalid_name_error("consumer"),
         ),
-        consuming("consuming a room", consume(ROOM), bad_name("resource")),
-        consuming("consuming a queue with a bad name", consume(BAD_NAME), bad_name("queue")),
+        consuming("consuming a room", consume(ROOM), invalid_name_error("resource")),
+        consuming("consuming a queue with a bad name", consume(BAD_NAME), invalid_name_error("queue")),
         consuming(
             "consuming in an unknown room",
             consume("rooms/nowhere/queues/jobs"),
@@ -379,7 +383,7 @@ fn item() -> NewItem {
     NewItem { body: "bad".into(), ..Default::default() }
 }
 
-fn send_one(item: NewItem) -> Body {
+fn request_to_send_one_item(item: NewItem) -> Body {
     Body::SendItems(SendItemsRequest { parent: QUEUE.into(), items: vec![item], ..Default::default() })
 }
 

@@ -15,10 +15,12 @@ use super::messages::{
     FOLLOW, POST, RECEIVE_EPHEMERAL, SEND_EPHEMERAL, WATCH, ephemeral, follow, listen, message, post, watch,
 };
 use super::participants::{self, ATTACH, DETACH, LIST_PARTICIPANTS, WATCH_PARTICIPANTS};
-use super::queues::{CONSUME, call_expecting_missing_scope, consume, gated as gated_queues, move_without_send_scope};
+use super::queues::{
+    CONSUME, call_expecting_missing_scope, consume, gated as gated_queues, move_items_call_without_send_permission,
+};
 use super::state::{self, WATCH_ENTRIES};
 use super::{As, Call, call};
-use crate::expected::{needs, no_document};
+use crate::expected::{document_not_found_error, needs};
 use crate::place::{DOCUMENT, Fixture, QUEUE, ROOM};
 use crate::updates;
 
@@ -125,7 +127,7 @@ pub fn queues(place: &Fixture) -> Vec<Call> {
     }
     let lacking = bearer(without("queues.receive"));
     all.extend(tokens.into_iter().chain([lacking]).map(|bearer| consuming().by(As::Authorization(bearer))));
-    all.push(move_without_send_scope().by(As::Authorization(bearer(without("queues.send")))));
+    all.push(move_items_call_without_send_permission().by(As::Authorization(bearer(without("queues.send")))));
     all
 }
 
@@ -167,7 +169,7 @@ pub fn paths(place: &Fixture) -> Vec<Call> {
         call("a renaming to a path of no grant", RENAME, rename(&at("drafts/a"), &at("letters/a")), no_edit()),
         call("a deletion of a path that is read-only", DELETE_DOCUMENT, delete(&at("notes/a")), no_edit()),
         // The token has only read access to this path. `OpenDocument` must therefore not create the missing document.
-        call("opening makes nothing that is read-only", OPEN, missing, no_document()),
+        call("opening makes nothing that is read-only", OPEN, missing, document_not_found_error()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))
     .into()

@@ -12,7 +12,7 @@ use super::{
     ACK, CREATE, Call, DELETE, GET, GET_QUEUE, LIST, LIST_QUEUES, RECEIVE, SEND, UPDATE, ack, bytes, call, create,
     get_room, send, update,
 };
-use crate::expected::{bad_name, refused};
+use crate::expected::{invalid_name_error, refused};
 use crate::place::{QUEUE, ROOM};
 
 pub fn malformed() -> Vec<Call> {
@@ -52,13 +52,13 @@ pub fn malformed() -> Vec<Call> {
 }
 
 pub fn names() -> Vec<Call> {
-    let get = |name: &'static str, room: &str, field| call(name, GET, get_room(room), bad_name(field));
+    let get = |name: &'static str, room: &str, field| call(name, GET, get_room(room), invalid_name_error(field));
     let queue = |name: &'static str, queue: &str| {
         call(
             name,
             GET_QUEUE,
             GetQueueRequest { name: format!("{ROOM}/queues/{queue}"), ..Default::default() },
-            bad_name("queue"),
+            invalid_name_error("queue"),
         )
     };
     let consumer = ReceiveItemsRequest { parent: QUEUE.into(), consumer: "a/b".into(), ..Default::default() };
@@ -73,26 +73,26 @@ pub fn names() -> Vec<Call> {
         get("a room of 64 characters", &format!("rooms/{}", "r".repeat(64)), "room"),
         get("a room of a megabyte", &format!("rooms/{}", "r".repeat(1 << 20)), "room"),
         get("a room beyond ASCII", "rooms/hä", "room"),
-        call("a created room's bad name", CREATE, create("rooms/not_good"), bad_name("room")),
+        call("a created room's bad name", CREATE, create("rooms/not_good"), invalid_name_error("room")),
         call(
             "a deleted room's bad name",
             DELETE,
             DeleteRoomRequest { name: "rooms/ ".into(), ..Default::default() },
-            bad_name("room"),
+            invalid_name_error("room"),
         ),
         call(
             "a room instead of a queue",
             GET_QUEUE,
             GetQueueRequest { name: ROOM.into(), ..Default::default() },
-            bad_name("resource"),
+            invalid_name_error("resource"),
         ),
         queue("an empty queue name", ""),
         queue("a queue with a slash", "a/b"),
         queue("a queue with a control character", "a\u{7}"),
         queue("a queue of 129 bytes", &"q".repeat(129)),
-        call("a sent queue's bad name", SEND, send("rooms/here/queues/\n", 1), bad_name("queue")),
-        call("a consumer with a slash", RECEIVE, consumer, bad_name("consumer")),
-        call("a consumer of 129 bytes", RECEIVE, long_consumer, bad_name("consumer")),
+        call("a sent queue's bad name", SEND, send("rooms/here/queues/\n", 1), invalid_name_error("queue")),
+        call("a consumer with a slash", RECEIVE, consumer, invalid_name_error("consumer")),
+        call("a consumer of 129 bytes", RECEIVE, long_consumer, invalid_name_error("consumer")),
     ]
 }
 

@@ -18,7 +18,7 @@ use tonic::Code;
 use super::from_frame::unary;
 use super::queues::Mistake;
 use super::{Call, bytes, call};
-use crate::expected::{Expected, ahead, bad_name, invalid, refused, too_large};
+use crate::expected::{Expected, ahead, invalid, invalid_name_error, refused, too_large};
 use crate::place::{DOCUMENT, ROOM};
 
 pub const WATCH_ENTRIES: &str = "StateService/WatchEntries";
@@ -55,10 +55,10 @@ pub fn watch_mistakes() -> Vec<WatchMistake> {
         ("watch entries from a future revision", after(FUTURE_REVISION), ahead(FUTURE_REVISION)),
         ("watch entries from the highest revision", after(u64::MAX), ahead(u64::MAX)),
         ("watch both a prefix and a key", watch(ROOM, "game/", "game/phase"), invalid("key")),
-        ("watch a key with a control character", watch(ROOM, "", "a\nb"), bad_name("key")),
-        ("watch a key of 513 bytes", watch(ROOM, "", &long), bad_name("key")),
-        ("watch a prefix with a control character", watch(ROOM, "a\nb", ""), bad_name("prefix")),
-        ("watch a prefix of 513 bytes", watch(ROOM, &long, ""), bad_name("prefix")),
+        ("watch a key with a control character", watch(ROOM, "", "a\nb"), invalid_name_error("key")),
+        ("watch a key of 513 bytes", watch(ROOM, "", &long), invalid_name_error("key")),
+        ("watch a prefix with a control character", watch(ROOM, "a\nb", ""), invalid_name_error("prefix")),
+        ("watch a prefix of 513 bytes", watch(ROOM, &long, ""), invalid_name_error("prefix")),
     ]
 }
 
@@ -79,13 +79,17 @@ fn keys() -> Vec<Mistake> {
             delete(ROOM, &key).into_body(),
             get(ROOM, &key).into_body(),
         ];
-        all.extend(bodies.map(|body| (name, body, bad_name("key"))));
+        all.extend(bodies.map(|body| (name, body, invalid_name_error("key"))));
     }
     let get_named = |name: &str| GetEntryRequest { name: name.into(), ..Default::default() };
     all.extend([
-        mistake("get an entry whose name has no key", get_named("rooms/here/state"), bad_name("resource")),
-        mistake("get a document as an entry", get_named(DOCUMENT), bad_name("resource")),
-        mistake("list entries with an entry as parent", list("rooms/here/state/game", ""), bad_name("resource")),
+        mistake("get an entry whose name has no key", get_named("rooms/here/state"), invalid_name_error("resource")),
+        mistake("get a document as an entry", get_named(DOCUMENT), invalid_name_error("resource")),
+        mistake(
+            "list entries with an entry as parent",
+            list("rooms/here/state/game", ""),
+            invalid_name_error("resource"),
+        ),
     ]);
     all
 }
@@ -140,7 +144,7 @@ fn conditions() -> Vec<Mistake> {
     let rows = [
         ("an empty condition", EntryCondition { kind: None }, invalid("condition")),
         ("a condition on an absent entry's revision", EntryCondition { kind: Some(Condition::Revision(7)) }, failed),
-        ("a condition's prefix with a newline", unchanged("a\nb", 1), bad_name("condition.unchanged.prefix")),
+        ("a condition's prefix with a newline", unchanged("a\nb", 1), invalid_name_error("condition.unchanged.prefix")),
         (
             "a condition since a future revision",
             unchanged("game/", FUTURE_REVISION),
@@ -169,15 +173,15 @@ fn reads() -> Vec<Mistake> {
     let (consistency, page_size) = (99, 1_001);
     vec![
         mistake("get an absent entry", get(ROOM, "key"), not_found),
-        mistake("list a prefix with a newline", list(ROOM, "a\nb"), bad_name("prefix")),
-        mistake("list a prefix of 513 bytes", list(ROOM, &"k".repeat(MAX_KEY_BYTES + 1)), bad_name("prefix")),
+        mistake("list a prefix with a newline", list(ROOM, "a\nb"), invalid_name_error("prefix")),
+        mistake("list a prefix of 513 bytes", list(ROOM, &"k".repeat(MAX_KEY_BYTES + 1)), invalid_name_error("prefix")),
         mistake("a page of 1,001 entries", ListEntriesRequest { page_size, ..entries() }, invalid("page_size")),
         mistake("an invented page token of entries", entries_page("yesterday"), invalid("page_token")),
         mistake("a page token of changes for entries", entries_page("7"), invalid("page_token")),
         mistake("a page token of entries that is cut off", entries_page("7.false."), invalid("page_token")),
         mistake("the history of both a prefix and a key", history(ROOM, "game/", "game/phase"), invalid("key")),
-        mistake("the history of a key with a newline", history(ROOM, "", "a\nb"), bad_name("key")),
-        mistake("the history of a prefix with a newline", history(ROOM, "a\nb", ""), bad_name("prefix")),
+        mistake("the history of a key with a newline", history(ROOM, "", "a\nb"), invalid_name_error("key")),
+        mistake("the history of a prefix with a newline", history(ROOM, "a\nb", ""), invalid_name_error("prefix")),
         mistake("the history after a future revision", future, ahead(FUTURE_REVISION)),
         mistake("a page of 1,001 changes", ListEntryChangesRequest { page_size, ..changes() }, invalid("page_size")),
         mistake("an invented page token of changes", changes_page("yesterday"), invalid("page_token")),

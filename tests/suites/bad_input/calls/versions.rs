@@ -12,7 +12,7 @@ use tonic::Code;
 
 use super::documents::{DESCRIBE, describe};
 use super::{As, Call, call};
-use crate::expected::{Expected, bad_name, invalid, needs, no_document, refused, too_large};
+use crate::expected::{Expected, document_not_found_error, invalid, invalid_name_error, needs, refused, too_large};
 use crate::place::{DOCUMENT, Fixture, ROOM};
 
 const SAVE: &str = "DocumentService/CreateDocumentVersion";
@@ -50,7 +50,7 @@ fn restore(name: &str, target: Option<Target>) -> RestoreDocumentRequest {
     RestoreDocumentRequest { name: name.into(), target, ..Default::default() }
 }
 
-fn no_version() -> Expected {
+fn version_not_found_error() -> Expected {
     refused(Code::NotFound, Reason::VersionNotFound)
 }
 
@@ -78,8 +78,8 @@ pub fn fields() -> Vec<Call> {
         call("a moment with too many nanoseconds", RESTORE, moment(1, 1_000_000_000), invalid("time")),
         call("a moment beyond all time", RESTORE, moment(i64::MAX, 0), invalid("time")),
         call("a request id of a restoration", RESTORE, with_id, over("request_id", MAX_REQUEST_ID_BYTES)),
-        call("a room to save", SAVE, save(ROOM, ""), bad_name("resource")),
-        call("versions of a room", LIST, list(ROOM, 0, ""), bad_name("resource")),
+        call("a room to save", SAVE, save(ROOM, ""), invalid_name_error("resource")),
+        call("versions of a room", LIST, list(ROOM, 0, ""), invalid_name_error("resource")),
     ]
 }
 
@@ -88,16 +88,16 @@ pub fn missing() -> Vec<Call> {
     let before_all = Some(Target::Time(Timestamp { seconds: 1, nanos: 0 }));
     let described = |name, version| DescribeDocumentRequest { version, ..describe(name) };
     vec![
-        call("a missing document to save", SAVE, save(MISSING, ""), no_document()),
-        call("versions of a missing document", LIST, list(MISSING, 0, ""), no_document()),
-        call("a version of a missing document", DELETE, delete(MISSING, 1), no_document()),
-        call("a missing document to compare", DIFF, diff(MISSING, 1, 0), no_document()),
-        call("a missing document to restore", RESTORE, restore(MISSING, at(1)), no_document()),
-        call("a missing version to delete", DELETE, delete(DOCUMENT, NEVER), no_version()),
-        call("a missing version to compare", DIFF, diff(DOCUMENT, NEVER, 0), no_version()),
-        call("a missing version to read", DESCRIBE, described(DOCUMENT, NEVER), no_version()),
-        call("a missing version to restore", RESTORE, restore(DOCUMENT, at(u64::MAX)), no_version()),
-        call("a moment before there was anything", RESTORE, restore(DOCUMENT, before_all), no_version()),
+        call("a missing document to save", SAVE, save(MISSING, ""), document_not_found_error()),
+        call("versions of a missing document", LIST, list(MISSING, 0, ""), document_not_found_error()),
+        call("a version of a missing document", DELETE, delete(MISSING, 1), document_not_found_error()),
+        call("a missing document to compare", DIFF, diff(MISSING, 1, 0), document_not_found_error()),
+        call("a missing document to restore", RESTORE, restore(MISSING, at(1)), document_not_found_error()),
+        call("a missing version to delete", DELETE, delete(DOCUMENT, NEVER), version_not_found_error()),
+        call("a missing version to compare", DIFF, diff(DOCUMENT, NEVER, 0), version_not_found_error()),
+        call("a missing version to read", DESCRIBE, described(DOCUMENT, NEVER), version_not_found_error()),
+        call("a missing version to restore", RESTORE, restore(DOCUMENT, at(u64::MAX)), version_not_found_error()),
+        call("a moment before there was anything", RESTORE, restore(DOCUMENT, before_all), version_not_found_error()),
     ]
 }
 

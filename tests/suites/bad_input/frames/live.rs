@@ -18,8 +18,8 @@ use crate::calls::messages::{UNKNOWN_UID, bad_messages, ephemeral, message, post
 use crate::calls::participants::{self, invalid_attach_requests};
 use crate::calls::scopes::{rights_for_a_few_paths, without};
 use crate::expected::{
-    ahead, bad_name, invalid, invalid_yjs_update, need_sync_error, needs, no_document, nobody, other_room_error,
-    refused, request_too_large, too_large,
+    ahead, document_not_found_error, invalid, invalid_name_error, invalid_yjs_update, missing_dependencies_error,
+    needs, nobody, refused, request_names_other_room_error, request_too_large, too_large,
 };
 use crate::place::{DOCUMENT, Fixture, OTHER_ROOM, ROOM};
 use crate::updates;
@@ -52,24 +52,36 @@ pub fn documents(place: &Fixture) -> Vec<Case> {
             pushed(vec![0; MAX_UPDATE_BYTES + 1].into()),
             too_large("update", MAX_UPDATE_BYTES, MAX_UPDATE_BYTES + 1),
         ),
-        case("an update whose parent is missing", pushed(updates::orphan(77, 3)), need_sync_error()),
-        case("a push to a crooked path", Body::PushUpdate(push(BAD_NAME, updates::letter(9))), bad_name("document")),
-        case("a push to a missing document", Body::PushUpdate(uncreated), no_document()),
-        case("a missing document to describe", Body::DescribeDocument(describe(MISSING)), no_document()),
-        case("a crooked path to describe", Body::DescribeDocument(describe(BAD_NAME)), bad_name("document")),
+        case("an update whose parent is missing", pushed(updates::orphan(77, 3)), missing_dependencies_error()),
+        case(
+            "a push to a crooked path",
+            Body::PushUpdate(push(BAD_NAME, updates::letter(9))),
+            invalid_name_error("document"),
+        ),
+        case("a push to a missing document", Body::PushUpdate(uncreated), document_not_found_error()),
+        case("a missing document to describe", Body::DescribeDocument(describe(MISSING)), document_not_found_error()),
+        case("a crooked path to describe", Body::DescribeDocument(describe(BAD_NAME)), invalid_name_error("document")),
         case(
             "a missing document to rename",
             Body::RenameDocument(rename(MISSING, "rooms/here/documents/new")),
-            no_document(),
+            document_not_found_error(),
         ),
         case(
             "a renaming onto another document",
             Body::RenameDocument(rename(DOCUMENT, "rooms/here/documents/other")),
             exists,
         ),
-        case("a renaming to a crooked path", Body::RenameDocument(rename(DOCUMENT, BAD_NAME)), bad_name("document")),
-        case("a missing document to delete", Body::DeleteDocument(delete(MISSING)), no_document()),
-        case("awareness in a missing document", Body::SendAwareness(awareness(MISSING, Bytes::new())), no_document()),
+        case(
+            "a renaming to a crooked path",
+            Body::RenameDocument(rename(DOCUMENT, BAD_NAME)),
+            invalid_name_error("document"),
+        ),
+        case("a missing document to delete", Body::DeleteDocument(delete(MISSING)), document_not_found_error()),
+        case(
+            "awareness in a missing document",
+            Body::SendAwareness(awareness(MISSING, Bytes::new())),
+            document_not_found_error(),
+        ),
         case(
             "an awareness over 4 KiB",
             Body::SendAwareness(over),
@@ -100,7 +112,7 @@ pub fn messages(place: &Fixture) -> Vec<Case> {
             to(&["anybody"; MAX_RECEIVERS + 1]),
             too_large("to", MAX_RECEIVERS, MAX_RECEIVERS + 1),
         ),
-        case("a post to a document", Body::PostMessage(post(DOCUMENT, message("bad"))), bad_name("resource")),
+        case("a post to a document", Body::PostMessage(post(DOCUMENT, message("bad"))), invalid_name_error("resource")),
         case("more messages kept than may be", Body::UpdateRoom(keeping), kept),
     ];
     bad.chain(other).collect()
@@ -140,7 +152,7 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
         subscribed(name, 1, subscribe, invalid("topics"))
     };
     let log = "rooms/here/messages";
-    let (resource, path) = (|| bad_name("resource"), || bad_name("document"));
+    let (resource, path) = (|| invalid_name_error("resource"), || invalid_name_error("document"));
     let numbered = |name, body| {
         let frame = ClientFrame { sequence: 1, subscription: 1, body: Some(body), ..Default::default() };
         answers(place, name, frame.encode_to_vec().into(), invalid("sequence"))
@@ -156,10 +168,10 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
         to("a subscription to documents", "rooms/here/documents", resource()),
         to("a subscription to a crooked path", BAD_NAME, path()),
         to("a subscription to a document without a path", "rooms/here/documents/", path()),
-        to("a subscription to a room with a bad name", "rooms/Here/messages", bad_name("room")),
+        to("a subscription to a room with a bad name", "rooms/Here/messages", invalid_name_error("room")),
         topics("a subscription to topics of which one is none", &[Topic::Messages.into(), 99]),
         topics("a subscription to a topic of nothing", &[0]),
-        subscribed("a subscription to a missing document", 1, uncreated, no_document()),
+        subscribed("a subscription to a missing document", 1, uncreated, document_not_found_error()),
         after("a subscription to the log after a later revision", log, 1 << 40),
         after("a subscription to the log after the last revision", log, u64::MAX),
         after("a subscription to a room after a later revision", ROOM, 1 << 40),
@@ -167,7 +179,7 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
         numbered("an unsubscribing with a sequence", Body::Unsubscribe(Unsubscribe {})),
         numbered("a credit with a sequence", Body::Credit(Credit { events: 7 })),
     ];
-    all.extend(updates::refused_vectors().into_iter().map(|(name, state_vector)| {
+    all.extend(updates::invalid_state_vectors().into_iter().map(|(name, state_vector)| {
         let subscribe = Subscribe { resource: DOCUMENT.into(), state_vector, ..Default::default() };
         subscribed(name, 1, subscribe, invalid_yjs_update("state_vector"))
     }));
@@ -175,10 +187,10 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
 }
 
 pub fn frames_naming_another_room(place: &Fixture) -> Vec<Case> {
-    let other = |name, body| answers(place, name, frame(1, body), other_room_error());
+    let other = |name, body| answers(place, name, frame(1, body), request_names_other_room_error());
     let subscribe = |name, resource: &str| {
         let subscribe = Subscribe { resource: resource.into(), ..Default::default() };
-        answers(place, name, subscribe_frame(1, subscribe), other_room_error())
+        answers(place, name, subscribe_frame(1, subscribe), request_names_other_room_error())
     };
     let participant = format!("{OTHER_ROOM}/participants/admin");
     let attach = AttachParticipantRequest { parent: OTHER_ROOM.into(), ..Default::default() };

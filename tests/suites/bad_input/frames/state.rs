@@ -8,14 +8,14 @@ use super::{Case, answers, ends, frame};
 use crate::calls::queues::Mistake;
 use crate::calls::state::{WatchMistake, list, mistake, mistakes, put, watch, watch_mistakes};
 use crate::calls::state_scopes::{denied_requests, denied_watches};
-use crate::expected::{bad_name, invalid, other_room_error};
+use crate::expected::{invalid, invalid_name_error, request_names_other_room_error};
 use crate::place::{Fixture, OTHER_ROOM, ROOM};
 
 /// Returns the invalid requests as frames. They must get the same errors as the unary calls.
 pub fn requests(place: &Fixture) -> Vec<Case> {
     let only_as_frames = [
-        mistake("put in another room", put(OTHER_ROOM, "key", ""), other_room_error()),
-        mistake("list the entries of another room", list(OTHER_ROOM, ""), other_room_error()),
+        mistake("put in another room", put(OTHER_ROOM, "key", ""), request_names_other_room_error()),
+        mistake("list the entries of another room", list(OTHER_ROOM, ""), request_names_other_room_error()),
     ];
     let mut all: Vec<Case> = mistakes().into_iter().chain(only_as_frames).map(|row| as_frame(place, row)).collect();
     let unnumbered = frame(0, put(ROOM, "key", "").into_body());
@@ -25,11 +25,11 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
 
 /// Returns the invalid watches as subscriptions. They must get the same errors as the streams.
 pub fn subscriptions(place: &Fixture) -> Vec<Case> {
-    let other_room = ("watch the entries of another room", watch(OTHER_ROOM, "", ""), other_room_error());
+    let other_room = ("watch the entries of another room", watch(OTHER_ROOM, "", ""), request_names_other_room_error());
     let watches = watch_mistakes().into_iter().chain([other_room]);
     let mut all: Vec<Case> = watches.map(|row| as_subscription(place, row)).collect();
     let entry = subscribe_frame(1, Subscribe { resource: format!("{ROOM}/state/key"), ..Default::default() });
-    all.push(answers(place, "a subscription to the name of an entry", entry, bad_name("resource")));
+    all.push(answers(place, "a subscription to the name of an entry", entry, invalid_name_error("resource")));
     all
 }
 

@@ -59,10 +59,10 @@ async fn stalled_subscriber_does_not_slow_other_clients(place: &Fixture) -> Resu
     let mut author = Author::begin(place).await?;
     let reader = Session::open(&place.client, ROOM).await?;
     let log = reader.subscribe(to("messages")).await?;
-    let reading = tokio::spawn(read_log(log, POSTS + 2 * PROBES));
+    let reading = tokio::spawn(read_posted_messages(log, POSTS + 2 * PROBES));
     let before = author.probe().await?;
 
-    let (mut session, mut heard) = follow_by_session(&place.apart("sloth").await?).await?;
+    let (mut session, mut heard) = open_session_and_subscribe(&place.apart("sloth").await?).await?;
     let mut streams = Streams::open(&place.apart("sloth").await?).await?;
 
     let [gateway, hosts] = place.processes.resident_bytes()?;
@@ -104,7 +104,7 @@ impl Author {
         Ok(Author { session, replica, posts: 0 })
     }
 
-    fn next_post(&mut self, bytes: usize) -> NewMessage {
+    fn next_numbered_message(&mut self, bytes: usize) -> NewMessage {
         self.posts += 1;
         numbered(self.posts, bytes)
     }
@@ -114,7 +114,7 @@ impl Author {
         let mut took = Vec::new();
         for _ in 0..PROBES {
             let began = Instant::now();
-            let message = self.next_post(0);
+            let message = self.next_numbered_message(0);
             self.session.post_message(post(ROOM, message)).await?;
             took.push(began.elapsed());
         }
@@ -141,7 +141,7 @@ impl Author {
         let (mut posted, mut pushed) = (Vec::new(), Vec::new());
         for number in 0..POSTS {
             self.session.ready().await;
-            let message = self.next_post(POST_BYTES);
+            let message = self.next_numbered_message(POST_BYTES);
             posted.push(self.session.post_message(post(ROOM, message)));
             if number < PUSHES {
                 let at = self.replica.text(ROOT).len() as u32;
@@ -172,7 +172,7 @@ fn to(what: &str) -> Subscribe {
 
 /// Opens a session, subscribes to messages, the document and ephemeral messages, and waits until the server confirms
 /// all three. Returns the session and the events received so far.
-async fn follow_by_session(client: &RawClient) -> Result<(RawSession, Received)> {
+async fn open_session_and_subscribe(client: &RawClient) -> Result<(RawSession, Received)> {
     let (mut session, _) = client.attach(hello(ROOM, &[])).await?;
     let what = [(1, "messages"), (2, "documents/board"), (3, "ephemeral")];
     what.iter().for_each(|(number, what)| session.subscribe(*number, *number, to(what)));
@@ -216,7 +216,7 @@ impl Streams {
             heard.take(element(&mut self.document, document_kind).await.context("the document")?)?;
         }
         let mut heard = Received::new();
-        while !heard.has_accounted_for_all_ephemeral(wanted) {
+        while !heard.all_ephemeral_received_or_reported_dropped(wanted) {
             heard.take(element(&mut self.ephemeral, ephemeral_kind).await.context("ephemeral messages")?)?;
         }
         ensure!(heard.dropped > 0, "no ephemeral message was dropped: the stream was never too slow");
@@ -290,7 +290,7 @@ impl Received {
         while !(replied
             && self.has_all_posted_messages(wanted)
             && self.has_complete_text(wanted)
-            && self.has_accounted_for_all_ephemeral(wanted))
+            && self.all_ephemeral_received_or_reported_dropped(wanted))
         {
             match self.record_frame_events(session.next().await?)? {
                 None => {}
@@ -359,12 +359,12 @@ impl Received {
     }
 
     /// Returns true if every ephemeral message was either received or counted as dropped.
-    fn has_accounted_for_all_ephemeral(&self, wanted: &Wanted) -> bool {
+    fn all_ephemeral_received_or_reported_dropped(&self, wanted: &Wanted) -> bool {
         self.ephemeral + self.dropped == wanted.ephemeral
     }
 }
 
-async fn read_log(mut log: Subscription, posts: u64) -> Result<()> {
+async fn read_posted_messages(mut log: Subscription, posts: u64) -> Result<()> {
     let mut heard = Received::new();
     while heard.posts < posts {
         heard.take(log.next().await.context("the log ended")??.kind)?;

@@ -20,15 +20,15 @@ use crate::place::{Fixture, ROOM};
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("poison among good items", Box::pin(poison_among_good_items(place))),
-        ("a queue that is full", Box::pin(full_queue(place))),
+        ("poison among good items", Box::pin(failing_items_are_dead_lettered_and_others_delivered(place))),
+        ("a queue that is full", Box::pin(send_over_the_queue_limit_is_refused(place))),
         ("more leases than a consumer's window", Box::pin(consumer_without_acks_is_limited_to_its_window(place))),
     ]
 }
 
 /// Checks that two bad items at the front of a queue are dead-lettered and do not block the other items. The consumer
 /// nacks every delivery of the first bad item, and rejects the second at its first delivery.
-async fn poison_among_good_items(place: &Fixture) -> Result<()> {
+async fn failing_items_are_dead_lettered_and_others_delivered(place: &Fixture) -> Result<()> {
     const GOOD: usize = 40;
     let queue = "rooms/here/queues/poisoned";
     let settings = QueueSettings { max_attempts: Some(3), ..Default::default() };
@@ -82,7 +82,7 @@ async fn poison_among_good_items(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn full_queue(place: &Fixture) -> Result<()> {
+async fn send_over_the_queue_limit_is_refused(place: &Fixture) -> Result<()> {
     let queue = "rooms/here/queues/full";
     make(place, queue, QueueSettings { max_items: Some(3), max_bytes: Some(100), ..Default::default() }).await?;
     let send = |bodies: &[&str]| SendItemsRequest {

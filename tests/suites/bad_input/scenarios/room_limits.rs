@@ -17,12 +17,12 @@ const ENVELOPE_BYTES: usize = 64;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     vec![
-        ("more documents than a room may hold", Box::pin(too_many_documents(place))),
-        ("a document over 32 MiB", Box::pin(document_too_large(place))),
+        ("more documents than a room may hold", Box::pin(document_over_the_count_limit_is_refused(place))),
+        ("a document over 32 MiB", Box::pin(update_over_the_document_size_limit_is_refused(place))),
     ]
 }
 
-async fn too_many_documents(place: &Fixture) -> Result<()> {
+async fn document_over_the_count_limit_is_refused(place: &Fixture) -> Result<()> {
     let room = "rooms/library";
     make_room(&place.client, room).await?;
     let name = |number: u32| format!("{room}/documents/books/{number}");
@@ -50,7 +50,7 @@ async fn too_many_documents(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn document_too_large(place: &Fixture) -> Result<()> {
+async fn update_over_the_document_size_limit_is_refused(place: &Fixture) -> Result<()> {
     let document = "rooms/elsewhere/documents/large";
     let content = UPDATE_PART_BYTES - ENVELOPE_BYTES;
     let fit = MAX_DOCUMENT_BYTES / UPDATE_PART_BYTES as u64;

@@ -10,7 +10,7 @@ use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tonic::Code;
 
 use super::{Scenario, hello};
-use crate::expected::{Expected, bad_name, invalid, refused};
+use crate::expected::{Expected, invalid, invalid_name_error, refused};
 use crate::place::{Fixture, ROOM};
 
 /// A resource to subscribe to, chosen because it produces few events.
@@ -22,7 +22,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
         ("more subscriptions than a session may have", Box::pin(subscription_over_the_limit_is_refused(place))),
         (
             "subscriptions that a gateway alone may ask for so",
-            Box::pin(frames_without_sequence_keep_the_stream_open(place)),
+            Box::pin(frames_without_sequence_number_keep_the_stream_open(place)),
         ),
     ]
 }
@@ -36,10 +36,10 @@ async fn subscription_id_in_use_is_refused(place: &Fixture) -> Result<()> {
     session.subscribe(1, 7, to(PARTICIPANTS));
     session.subscribe(2, 7, to("rooms/here/messages"));
     served(&mut session, 1).await?;
-    refused_with(&mut session, 2, &invalid("subscription")).await?;
+    check_request_gets_error(&mut session, 2, &invalid("subscription")).await?;
     // The `Subscribe` below fails. Its subscription id must remain free for a later `Subscribe`.
     session.subscribe(3, 8, to("rooms/here/weather"));
-    refused_with(&mut session, 3, &bad_name("resource")).await?;
+    check_request_gets_error(&mut session, 3, &invalid_name_error("resource")).await?;
     session.subscribe(4, 8, to(PARTICIPANTS));
     served(&mut session, 4).await?;
     unnumbered(&mut session, 7, Body::Unsubscribe(Unsubscribe {}));
@@ -57,18 +57,18 @@ async fn subscription_over_the_limit_is_refused(place: &Fixture) -> Result<()> {
         served(&mut session, number).await?;
     }
     let limit = refused(Code::ResourceExhausted, Reason::SubscriptionLimit).with("limit", MAX_SUBSCRIPTIONS);
-    refused_with(&mut session, last + 1, &limit).await?;
+    check_request_gets_error(&mut session, last + 1, &limit).await?;
     // The session is at its subscription limit. After one `Unsubscribe`, a new subscription must succeed.
     unnumbered(&mut session, 500, Body::Unsubscribe(Unsubscribe {}));
     session.subscribe(last + 2, last + 2, to(PARTICIPANTS));
     served(&mut session, last + 2).await?;
     session.subscribe(last + 3, 500, to(PARTICIPANTS));
-    refused_with(&mut session, last + 3, &limit).await
+    check_request_gets_error(&mut session, last + 3, &limit).await
 }
 
 /// Subscription frames without a sequence number do not end the stream. If such a frame fails, the server labels the
 /// error with the frame's subscription id. The server ignores a frame for an unknown subscription.
-async fn frames_without_sequence_keep_the_stream_open(place: &Fixture) -> Result<()> {
+async fn frames_without_sequence_number_keep_the_stream_open(place: &Fixture) -> Result<()> {
     let (mut session, _) = place.admin.attach(hello(ROOM, &[])).await?;
     unnumbered(&mut session, 9, Body::Unsubscribe(Unsubscribe {}));
     unnumbered(&mut session, 9, Body::Credit(Credit { events: u32::MAX }));
@@ -76,7 +76,7 @@ async fn frames_without_sequence_keep_the_stream_open(place: &Fixture) -> Result
     unnumbered(&mut session, 0, Body::Subscribe(to(PARTICIPANTS)));
     let foreign = AttachParticipantRequest { parent: ROOM.into(), participant: "guest".into(), ..Default::default() };
     unnumbered(&mut session, 0, Body::AttachParticipant(foreign));
-    let expected = [(9, bad_name("resource")), (0, invalid("subscription")), (0, invalid("participant"))];
+    let expected = [(9, invalid_name_error("resource")), (0, invalid("subscription")), (0, invalid("participant"))];
     for (subscription, expected) in expected {
         let frame = session.next().await?.context("the stream ended")?;
         let Some(conclave_proto::v1::server_frame::Body::Status(status)) = frame.body else {
@@ -94,9 +94,9 @@ fn unnumbered(session: &mut RawSession, subscription: u64, body: Body) {
 }
 
 async fn served(session: &mut RawSession, sequence: u64) -> Result<()> {
-    session.reply_among_events(sequence).await?.map(|_| ()).with_context(|| format!("frame {sequence}"))
+    session.read_reply_skipping_events(sequence).await?.map(|_| ()).with_context(|| format!("frame {sequence}"))
 }
 
-async fn refused_with(session: &mut RawSession, sequence: u64, expected: &Expected) -> Result<()> {
-    expected.check(&session.reply_among_events(sequence).await?.err().context("served")?)
+async fn check_request_gets_error(session: &mut RawSession, sequence: u64, expected: &Expected) -> Result<()> {
+    expected.check(&session.read_reply_skipping_events(sequence).await?.err().context("served")?)
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::Scenario;
 use crate::calls::documents::push;
-use crate::expected::{invalid_yjs_update, need_sync_error};
+use crate::expected::{invalid_yjs_update, missing_dependencies_error};
 use crate::place::{Fixture, ROOM};
 use crate::updates;
 
@@ -28,7 +28,7 @@ const EDITS_OF_A_ROUND: u32 = 40;
 
 pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     let mut all: Vec<(&'static str, Scenario<'_>)> = vec![
-        ("8,000 updates whose parents are missing", Box::pin(missing_parents(place))),
+        ("8,000 updates whose parents are missing", Box::pin(updates_with_missing_dependencies_are_refused(place))),
         ("a run of 2^31 - 1 elements in seven bytes", Box::pin(huge_garbage_collected_range_is_accepted(place))),
         ("an update that was known", Box::pin(duplicate_update_is_ignored_and_partial_overlap_refused(place))),
         ("an element inside a letter", Box::pin(element_with_a_character_as_parent_is_accepted(place))),
@@ -41,7 +41,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
 
 /// The server refuses updates with missing dependencies instead of buffering them. With no growing buffer to process,
 /// each further update costs the same as the first.
-async fn missing_parents(place: &Fixture) -> Result<()> {
+async fn updates_with_missing_dependencies_are_refused(place: &Fixture) -> Result<()> {
     let document = "rooms/here/documents/orphans";
     let session = Session::open(&place.client, ROOM).await?;
     session.push_update(push(document, updates::letter(1))).await?;
@@ -49,7 +49,7 @@ async fn missing_parents(place: &Fixture) -> Result<()> {
     let answers = push_all(&session, document, orphans).await;
     ensure!(answers.len() as u64 == ORPHANS, "{} answers", answers.len());
     for answer in answers {
-        need_sync_error().check(&answer.err().context("an update without its parent was taken")?)?;
+        missing_dependencies_error().check(&answer.err().context("an update without its parent was taken")?)?;
     }
     session.close().await;
     let (described, _) = check_readable(place, document).await?;
@@ -97,7 +97,7 @@ async fn duplicate_update_is_ignored_and_partial_overlap_refused(place: &Fixture
     let again = place.client.push_update(push(document, first)).await?;
     ensure!(again.revision == pushed.revision, "{again:?} after {pushed:?}");
     let overlapping = place.client.push_update(push(document, both)).await.err().context("a half known update")?;
-    need_sync_error().check(&overlapping)?;
+    missing_dependencies_error().check(&overlapping)?;
     place.client.push_update(push(document, second)).await?;
     let (described, _) = check_readable(place, document).await?;
     ensure!(described.update_count == 2, "{} updates are kept", described.update_count);
@@ -180,7 +180,7 @@ impl Random {
 /// Checks that a refused update got `NeedSync` or `UpdateInvalid`, and returns that reason.
 fn typed(error: &ClientError) -> Result<Reason> {
     match error.reason {
-        Some(Reason::NeedSync) => need_sync_error().check(error)?,
+        Some(Reason::NeedSync) => missing_dependencies_error().check(error)?,
         _ => invalid_yjs_update("update").check(error)?,
     }
     error.reason.context("no reason")
@@ -222,7 +222,7 @@ async fn check_readable(place: &Fixture, name: &str) -> Result<(Document, Clocks
             }
         }
     };
-    ensure!(!replica.has_pending(), "something is missing");
+    ensure!(!replica.has_updates_awaiting_dependencies(), "something is missing");
     ensure!(replica.clocks() == clocks, "{:?} instead of {clocks:?}", replica.clocks());
     Ok((described.document.context("no document")?, clocks))
 }

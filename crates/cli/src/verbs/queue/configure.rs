@@ -34,10 +34,10 @@ pub async fn open(client: &Client, output: Output, target: &QueueArgs) -> Result
         let request = v1::CreateQueueRequest { name: name(target), settings, ..Default::default() };
         client.create_queue(request).await.map(|response| response.queue)
     };
-    print_queue(output, or_create_if_missing(updated, create).await?)
+    print_queue(output, create_queue_if_not_found(updated, create).await?)
 }
 
-async fn or_create_if_missing<T>(
+async fn create_queue_if_not_found<T>(
     done: Result<T, ClientError>,
     create: impl AsyncFnOnce() -> Result<T, ClientError>,
 ) -> Result<T, ClientError> {
@@ -95,10 +95,10 @@ mod tests {
     #[tokio::test]
     async fn queue_open_command_creates_the_queue_only_if_it_is_missing() {
         let refused = |reason| Err(ClientError::from(to_session_frame_status(&ApiError::new(reason, "no").into())));
-        assert_eq!(or_create_if_missing(Ok("there"), async || Ok("made")).await.expect("there"), "there");
-        let made = or_create_if_missing(refused(ErrorReason::QueueNotFound), async || Ok("made")).await;
+        assert_eq!(create_queue_if_not_found(Ok("there"), async || Ok("made")).await.expect("there"), "there");
+        let made = create_queue_if_not_found(refused(ErrorReason::QueueNotFound), async || Ok("made")).await;
         assert_eq!(made.expect("made"), "made");
-        let refusal = or_create_if_missing(refused(ErrorReason::RoomNotFound), async || Ok("made")).await;
+        let refusal = create_queue_if_not_found(refused(ErrorReason::RoomNotFound), async || Ok("made")).await;
         let error = refusal.expect_err("no room");
         assert_eq!(error.reason, Some(ErrorReason::RoomNotFound));
     }

@@ -32,7 +32,7 @@ pub fn sizes(output: Output, queues: &[v1::Queue]) -> Result<String> {
 /// Renders one queue and its settings.
 pub fn settings(output: Output, queue: &v1::Queue) -> Result<String> {
     if output == Output::Json {
-        return print::document(&Value::Object(queue_fields(queue)));
+        return print::document(&Value::Object(queue_to_json_map(queue)));
     }
     let set = queue.settings.clone().unwrap_or_default();
     let duration = |duration: Option<&Duration>| written_duration(ms(duration));
@@ -42,16 +42,19 @@ pub fn settings(output: Output, queue: &v1::Queue) -> Result<String> {
         ("created", queue.create_time.map(|time| time.to_string()).unwrap_or_default()),
         ("state", state(queue).to_owned()),
         ("lease", duration(set.lease.as_ref())),
-        ("max attempts", number_or_text_if_zero(set.max_attempts().into(), "no bound")),
+        ("max attempts", format_number_or_label_for_zero(set.max_attempts().into(), "no bound")),
         ("backoff", duration(set.backoff.as_ref())),
         ("max backoff", duration(set.max_backoff.as_ref())),
         ("deduplication window", duration(set.deduplication_window.as_ref())),
         ("max items", set.max_items().to_string()),
-        ("max bytes", number_or_text_if_zero(set.max_bytes(), "no bound")),
+        ("max bytes", format_number_or_label_for_zero(set.max_bytes(), "no bound")),
         ("overflow", overflow(set.overflow()).to_owned()),
         ("retention", Some(duration(set.retention.as_ref())).filter(|r| r != "0s").unwrap_or("for ever".into())),
         ("max in flight", set.max_in_flight().to_string()),
-        ("max in flight per consumer", number_or_text_if_zero(set.max_in_flight_per_consumer().into(), "no bound")),
+        (
+            "max in flight per consumer",
+            format_number_or_label_for_zero(set.max_in_flight_per_consumer().into(), "no bound"),
+        ),
         ("dead letter queue", dead_letters.map_or_else(|| default_dead_letter_queue(queue), str::to_owned)),
     ]))
 }
@@ -97,14 +100,14 @@ pub fn stats(response: &v1::GetQueueStatsResponse) -> String {
 }
 
 /// Returns a queue's item counts, rates, totals and consumers as JSON.
-pub fn stats_fields(response: &v1::GetQueueStatsResponse) -> Value {
+pub fn queue_stats_to_json(response: &v1::GetQueueStatsResponse) -> Value {
     let queue = response.queue.clone().unwrap_or_default();
     let stats = response.stats.clone().unwrap_or_default();
     let object = |record: Vec<Value>| {
         let names = CONSUMER_COLUMNS.iter().map(|column| (*column).to_owned());
         Value::Object(names.zip(record).collect())
     };
-    let mut fields = queue_fields(&queue);
+    let mut fields = queue_to_json_map(&queue);
     let mut put = |name: &str, value: Value| fields.insert(name.to_owned(), value);
     put("revision", json!(response.revision));
     put("oldest_age_ms", json!(stats.oldest_age.as_ref().map(|oldest| ms(Some(oldest)))));
@@ -125,7 +128,7 @@ fn consumer(consumer: &v1::QueueConsumer) -> Vec<Value> {
     vec![json!(consumer.consumer), json!(consumer.leased_count), json!(last)]
 }
 
-fn queue_fields(queue: &v1::Queue) -> Map<String, Value> {
+fn queue_to_json_map(queue: &v1::Queue) -> Map<String, Value> {
     let set = queue.settings.clone().unwrap_or_default();
     let totals = queue.totals.unwrap_or_default();
     let settings = json!({
@@ -181,7 +184,7 @@ fn default_dead_letter_queue(queue: &v1::Queue) -> String {
     format!("{name}.dead")
 }
 
-fn number_or_text_if_zero(number: u64, none: &str) -> String {
+fn format_number_or_label_for_zero(number: u64, none: &str) -> String {
     if number == 0 { none.to_owned() } else { number.to_string() }
 }
 

@@ -16,7 +16,7 @@ const ITEM_COLUMNS: [&str; 8] = ["item", "attempts", "send_time", "sender", "pri
 /// see the body again.
 pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String> {
     match output {
-        Output::Json => print::document(&Value::Array(deliveries.iter().map(delivery_fields).collect())),
+        Output::Json => print::document(&Value::Array(deliveries.iter().map(delivery_to_json).collect())),
         Output::Table => {
             let row = |delivery: &v1::Delivery| {
                 vec![
@@ -37,7 +37,7 @@ pub fn deliveries(output: Output, deliveries: &[v1::Delivery]) -> Result<String>
 /// Renders peeked items.
 pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
     match output {
-        Output::Json => print::document(&Value::Array(items.iter().map(item_fields).collect())),
+        Output::Json => print::document(&Value::Array(items.iter().map(queue_item_to_json).collect())),
         Output::Table => {
             let row = |item: &v1::QueueItem| {
                 let content = item.content.clone().unwrap_or_default();
@@ -60,7 +60,7 @@ pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
 /// Formats one item. Table output includes the item's state and whole body, which the table for several items omits.
 pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
     match output {
-        Output::Json => print::document(&item_fields(item)),
+        Output::Json => print::document(&queue_item_to_json(item)),
         Output::Table => {
             let content = item.content.clone().unwrap_or_default();
             let (columns, row): (Vec<_>, Vec<_>) = [
@@ -82,14 +82,14 @@ pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
 }
 
 /// Returns the column headings that `queue tail --ack` prints.
-pub fn tail_delivery_header_row() -> String {
+pub fn tail_headings_with_ack() -> String {
     format_tail_row("DELIVERY", "SEND TIME", "SENDER", "BODY")
 }
 
 /// Formats one delivery as a line of `tail --ack`.
 pub fn format_tail_delivery(output: Output, delivery: &v1::Delivery) -> String {
     match output {
-        Output::Json => delivery_fields(delivery).to_string(),
+        Output::Json => delivery_to_json(delivery).to_string(),
         Output::Table => {
             let time = delivery.send_time.map_or_else(|| "-".to_owned(), |time| time.to_string());
             format_tail_row(&delivery_id(delivery), &time, &delivery.sender, &body::line(&delivery.body))
@@ -98,14 +98,14 @@ pub fn format_tail_delivery(output: Output, delivery: &v1::Delivery) -> String {
 }
 
 /// Returns the column headings that `queue tail` prints when run without `--ack`.
-pub fn tail_item_header_row() -> String {
+pub fn tail_headings_without_ack() -> String {
     format_tail_row("ITEM", "SEND TIME", "SENDER", "BODY")
 }
 
 /// Formats one item as the line that `queue tail` prints when run without `--ack`.
 pub fn format_tail_item(output: Output, item: &v1::QueueItem) -> String {
     match output {
-        Output::Json => item_fields(item).to_string(),
+        Output::Json => queue_item_to_json(item).to_string(),
         Output::Table => {
             let time = item.send_time.map_or_else(|| "-".to_owned(), |time| time.to_string());
             let body = item.content.as_ref().map(|content| body::line(&content.body)).unwrap_or_default();
@@ -124,7 +124,7 @@ pub fn delivery_id(delivery: &v1::Delivery) -> String {
     delivery.id.as_ref().map(|id| format!("{}.{}", id.item, id.attempt)).unwrap_or_default()
 }
 
-pub fn delivery_fields(delivery: &v1::Delivery) -> Value {
+pub fn delivery_to_json(delivery: &v1::Delivery) -> Value {
     let id = delivery.id.unwrap_or_default();
     let (body, encoding) = body::value(&delivery.body, &delivery.content_type);
     json!({
@@ -137,7 +137,7 @@ pub fn delivery_fields(delivery: &v1::Delivery) -> Value {
     })
 }
 
-fn item_fields(item: &v1::QueueItem) -> Value {
+fn queue_item_to_json(item: &v1::QueueItem) -> Value {
     let content = item.content.clone().unwrap_or_default();
     let (body, encoding) = body::value(&content.body, &content.content_type);
     let mut fields = Map::new();

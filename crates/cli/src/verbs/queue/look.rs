@@ -77,7 +77,7 @@ pub async fn stats(client: &Client, output: Output, stats: &StatsArgs) -> Result
     }
     let response = read_stats(client, &stats.target).await?;
     print::text(&match output {
-        Output::Json => print::document(&describe::stats_fields(&response))?,
+        Output::Json => print::document(&describe::queue_stats_to_json(&response))?,
         Output::Table => describe::stats(&response),
     })
 }
@@ -91,7 +91,7 @@ async fn watch_stats(client: &Client, output: Output, stats: &StatsArgs) -> Resu
         ticks.tick().await;
         let response = read_stats(client, &stats.target).await?;
         print::line(&match output {
-            Output::Json => describe::stats_fields(&response).to_string(),
+            Output::Json => describe::queue_stats_to_json(&response).to_string(),
             Output::Table => describe::stats(&response),
         })?;
     }

@@ -24,7 +24,7 @@ pub async fn run(client: &Client, output: Output, receive: ReceiveArgs) -> Resul
     print::text(&items::deliveries(output, &received.deliveries)?)?;
     if receive.ack {
         // Acknowledge only after printing, because acknowledged items are deleted.
-        settle::ack_printed(client, &parent, &received.deliveries).await?;
+        settle::ack_printed_deliveries(client, &parent, &received.deliveries).await?;
     }
     Ok(())
 }

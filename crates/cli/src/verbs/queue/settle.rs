@@ -55,7 +55,7 @@ pub async fn cancel(client: &Client, output: Output, target: &QueueArgs, items: 
 
 /// Acknowledges the deliveries that the command has printed. A delivery whose lease has already ended causes a warning
 /// instead of an error, because the queue will deliver the item again.
-pub async fn ack_printed(client: &Client, parent: &str, printed: &[v1::Delivery]) -> Result<()> {
+pub async fn ack_printed_deliveries(client: &Client, parent: &str, printed: &[v1::Delivery]) -> Result<()> {
     let printed: Vec<v1::DeliveryId> = printed.iter().filter_map(|delivery| delivery.id).collect();
     for deliveries in printed.chunks(MAX_BATCH_ITEMS) {
         let (parent, deliveries) = (parent.to_owned(), deliveries.to_vec());

@@ -46,7 +46,7 @@ pub async fn move_items(
         // Ignore errors, because the statistics are needed only for a hint. The user's token may allow moving dead
         // letters but not reading statistics.
         let stats = client.get_queue_stats(request).await.ok().and_then(|response| response.stats);
-        if let Some(hint) = dead_letter_hint(source, stats.unwrap_or_default(), swept.left) {
+        if let Some(hint) = hint_after_empty_redrive(source, stats.unwrap_or_default(), swept.left) {
             eprintln!("{hint}");
         }
     }
@@ -55,7 +55,7 @@ pub async fn move_items(
 
 /// Returns a hint for the user when `queue redrive` found no dead letters to move. For example, if the user named
 /// `jobs` instead of `jobs.dead`, the hint suggests `jobs.dead`.
-fn dead_letter_hint(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
+fn hint_after_empty_redrive(source: &QueueArgs, stats: v1::QueueStats, left: u64) -> Option<String> {
     let QueueArgs { room, queue } = source;
     let v1::QueueStats { dead_letter_queue, dead_count, .. } = stats;
     match (dead_count, left) {
@@ -199,7 +199,7 @@ mod tests {
     fn redrive_of_an_ordinary_queue_suggests_its_dead_letter_queue() {
         let source = QueueArgs { room: "lab".parse().expect("a room"), queue: "jobs".parse().expect("a queue") };
         let stats = |dead_count| v1::QueueStats { dead_letter_queue: "grave".into(), dead_count, ..Default::default() };
-        let hint = |dead_count, left| dead_letter_hint(&source, stats(dead_count), left);
+        let hint = |dead_count, left| hint_after_empty_redrive(&source, stats(dead_count), left);
         let there = "the dead letters of jobs are in grave, 7 now: conclave room queue redrive lab grave";
         assert_eq!([hint(7, 0), hint(7, 3)], [Some(there.to_owned()), Some(there.to_owned())]);
         assert_eq!(hint(0, 0), None);

@@ -22,7 +22,7 @@ use crate::verbs::print;
 pub async fn run(client: &Client, output: Output, tail: &TailArgs) -> Result<()> {
     let parent = name(&tail.target);
     let mut stop = pin!(shutdown_signal());
-    let ack = async |printed: &[v1::Delivery]| settle::ack_printed(client, &parent, printed).await;
+    let ack = async |printed: &[v1::Delivery]| settle::ack_printed_deliveries(client, &parent, printed).await;
     // React to SIGTERM and SIGINT only while waiting for items. This way, items that were printed are always
     // acknowledged before the command exits.
     if let Some(max) = tail.max {
@@ -81,7 +81,7 @@ async fn follow(
     mut ack: impl AsyncFnMut(&[v1::Delivery]) -> Result<()>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::tail_delivery_header_row())?;
+        print::line(&items::tail_headings_with_ack())?;
     }
     let mut left = max;
     while left > 0 {

@@ -50,7 +50,7 @@ async fn follow(
     mut look: impl AsyncFnMut(String) -> Result<Option<v1::ListItemsResponse>>,
 ) -> Result<()> {
     if output == Output::Table {
-        print::line(&items::tail_item_header_row())?;
+        print::line(&items::tail_headings_without_ack())?;
     }
     let (mut place, mut left) = (PollState::default(), max.unwrap_or(u64::MAX));
     while left > 0 {

@@ -24,7 +24,7 @@ pub struct Listing {
 /// shortens entries.
 pub fn entry(output: Output, entry: &v1::Entry) -> Result<String> {
     if output == Output::Json {
-        return print::document(&entry_fields(entry));
+        return print::document(&state_entry_to_json(entry));
     }
     let headers = (!entry.headers.is_empty()).then(|| print::json_line(&json!(entry.headers)));
     Ok(table_with_one_row(vec![
@@ -43,7 +43,7 @@ pub fn entry(output: Output, entry: &v1::Entry) -> Result<String> {
 pub fn listing(output: Output, listing: &Listing) -> Result<String> {
     let Listing { entries, revision, changed, keys_only } = listing;
     if output == Output::Json {
-        let fields = if *keys_only { fields_without_content } else { entry_fields };
+        let fields = if *keys_only { entry_to_json_without_value_or_headers } else { state_entry_to_json };
         let entries: Vec<Value> = entries.iter().map(fields).collect();
         return print::document(&json!({"revision": revision, "changed": changed, "entries": entries}));
     }
@@ -68,7 +68,7 @@ pub fn write_result(
     match output {
         Output::Json => {
             if write.previous {
-                fields.push(("previous", json!(previous.map(entry_fields))));
+                fields.push(("previous", json!(previous.map(state_entry_to_json))));
             }
             print::document(&Value::from_iter(fields))
         }
@@ -82,7 +82,7 @@ pub fn write_result(
     }
 }
 
-pub fn size_and_limits(output: Output, described: &v1::DescribeStateResponse) -> Result<String> {
+pub fn format_state_size_and_limits(output: Output, described: &v1::DescribeStateResponse) -> Result<String> {
     let limits = described.limits.unwrap_or_default();
     let fields = [
         ("entries", described.entry_count),
@@ -105,9 +105,9 @@ pub fn size_and_limits(output: Output, described: &v1::DescribeStateResponse) ->
 }
 
 /// Returns an entry as a JSON object. A value that is not UTF-8 is encoded as base64.
-pub fn entry_fields(entry: &v1::Entry) -> Value {
+pub fn state_entry_to_json(entry: &v1::Entry) -> Value {
     let (value, encoding) = body::text_or_base64(&entry.value);
-    let mut fields = fields_without_content(entry);
+    let mut fields = entry_to_json_without_value_or_headers(entry);
     fields["headers"] = json!(entry.headers);
     fields["value"] = json!(value);
     fields["encoding"] = json!(encoding);
@@ -115,18 +115,18 @@ pub fn entry_fields(entry: &v1::Entry) -> Value {
 }
 
 /// Returns an entry's key and the start of its value on one line.
-pub fn entry_summary(entry: &v1::Entry) -> String {
+pub fn format_entry_summary(entry: &v1::Entry) -> String {
     format!("{}  {}", entry.key, body::excerpt(&entry.value))
 }
 
 /// Returns a change of a state entry as a JSON object. The object's `entry` field is null if the entry was deleted or
 /// has expired.
-pub fn change_fields(change: &v1::EntryChange) -> Value {
-    json!({"change": change_label(change.kind()), "key": change.key, "entry": change.entry.as_ref().map(entry_fields)})
+pub fn entry_change_to_json(change: &v1::EntryChange) -> Value {
+    json!({"change": change_label(change.kind()), "key": change.key, "entry": change.entry.as_ref().map(state_entry_to_json)})
 }
 
 /// Returns the key, the kind of change and the start of the new value on one line.
-pub fn change_summary(change: &v1::EntryChange) -> String {
+pub fn format_entry_change_summary(change: &v1::EntryChange) -> String {
     let summary = format!("{}  {}", change.key, change_label(change.kind()));
     match &change.entry {
         Some(entry) => format!("{summary}  {}", body::excerpt(&entry.value)),
@@ -143,7 +143,7 @@ fn change_label(kind: Kind) -> &'static str {
     }
 }
 
-fn fields_without_content(entry: &v1::Entry) -> Value {
+fn entry_to_json_without_value_or_headers(entry: &v1::Entry) -> Value {
     json!({
         "key": entry.key, "revision": entry.revision, "create_revision": entry.create_revision,
         "version": entry.version, "writer": entry.writer, "update_time": time(entry.update_time),

@@ -21,7 +21,7 @@ pub async fn run(client: &Client, output: Output, given: &StateLimitsArgs) -> Re
             client.describe_state(describe).await.context("the limits were changed, but cannot be shown")?
         }
     };
-    print::text(&format::size_and_limits(output, &described)?)
+    print::text(&format::format_state_size_and_limits(output, &described)?)
 }
 
 /// Returns the limits to send in an update request, or `None` if no limit flag was given. An omitted flag becomes 0,

@@ -7,23 +7,26 @@ use conclave_client::Client;
 use conclave_proto::v1;
 use conclave_types::limits::MAX_PAGE_SIZE;
 
-use super::entry_name;
+use super::entry_resource_name;
 use super::format::{self, Listing};
-use crate::flags::{EntryField, FollowArgs, GetEntryArgs, KeySelectionArgs, ListEntriesArgs, Output};
+use crate::flags::{EntryOutputField, FollowArgs, GetEntryArgs, KeySelectionArgs, ListEntriesArgs, Output};
 use crate::verbs::events::{self, RECONNECT_FOR};
 use crate::verbs::{body, print, rooms};
 
 pub async fn get(client: &Client, output: Output, get: &GetEntryArgs) -> Result<()> {
-    let request =
-        v1::GetEntryRequest { name: entry_name(&get.target), for_update: get.for_update, ..Default::default() };
+    let request = v1::GetEntryRequest {
+        name: entry_resource_name(&get.target),
+        for_update: get.for_update,
+        ..Default::default()
+    };
     let entry = client.get_entry(request).await?.entry.context("the answer has no entry")?;
     match get.field {
         None => print::text(&format::entry(output, &entry)?),
         // Replace control characters in the value, because a terminal would interpret them as commands.
-        Some(EntryField::Value) if std::io::stdout().is_terminal() => print::line(&body::line(&entry.value)),
-        Some(EntryField::Value) => print::bytes(&entry.value),
-        Some(EntryField::Revision) => print::line(&entry.revision.to_string()),
-        Some(EntryField::CreateRevision) => print::line(&entry.create_revision.to_string()),
+        Some(EntryOutputField::Value) if std::io::stdout().is_terminal() => print::line(&body::line(&entry.value)),
+        Some(EntryOutputField::Value) => print::bytes(&entry.value),
+        Some(EntryOutputField::Revision) => print::line(&entry.revision.to_string()),
+        Some(EntryOutputField::CreateRevision) => print::line(&entry.create_revision.to_string()),
     }
 }
 

@@ -7,16 +7,17 @@ use conclave_proto::v1;
 use conclave_proto::v1::entry_condition::Kind;
 use serde_json::json;
 
-use super::{entry_name, format};
+use super::{entry_resource_name, format};
 use crate::flags::{
-    AddToEntryArgs, AdditionField, DeleteEntryArgs, EntryWriteArgs, Output, PutEntryArgs, ValueSourceArgs, WriteField,
+    AddOutputField, AddToEntryArgs, DeleteEntryArgs, EntryWriteArgs, Output, PutEntryArgs, ValueSourceArgs,
+    WriteOutputField,
 };
 use crate::verbs::{payload, print};
 
 pub async fn put(client: &Client, output: Output, put: &PutEntryArgs) -> Result<()> {
     let v1::PutEntryResponse { revision, previous } = client.put_entry(put_request(put)?).await?;
     match put.field {
-        Some(WriteField::Revision) => print::line(&revision.to_string()),
+        Some(WriteOutputField::Revision) => print::line(&revision.to_string()),
         None => {
             let fields = vec![("key", json!(put.target.key.as_str())), ("revision", json!(revision))];
             print::text(&format::write_result(output, fields, &put.write, previous.as_ref())?)
@@ -26,7 +27,7 @@ pub async fn put(client: &Client, output: Output, put: &PutEntryArgs) -> Result<
 
 pub async fn add(client: &Client, output: Output, add: &AddToEntryArgs) -> Result<()> {
     let request = v1::AddToEntryRequest {
-        name: entry_name(&add.target),
+        name: entry_resource_name(&add.target),
         delta: add.delta,
         ttl: add.ttl.map(TryInto::try_into).transpose()?,
         condition: condition(&add.write),
@@ -35,8 +36,8 @@ pub async fn add(client: &Client, output: Output, add: &AddToEntryArgs) -> Resul
     };
     let v1::AddToEntryResponse { revision, previous, sum } = client.add_to_entry(request).await?;
     match add.field {
-        Some(AdditionField::Sum) => print::line(&sum.to_string()),
-        Some(AdditionField::Revision) => print::line(&revision.to_string()),
+        Some(AddOutputField::Sum) => print::line(&sum.to_string()),
+        Some(AddOutputField::Revision) => print::line(&revision.to_string()),
         None => {
             let key = add.target.key.as_str();
             let fields = vec![("key", json!(key)), ("revision", json!(revision)), ("sum", json!(sum))];
@@ -47,14 +48,14 @@ pub async fn add(client: &Client, output: Output, add: &AddToEntryArgs) -> Resul
 
 pub async fn delete(client: &Client, output: Output, delete: &DeleteEntryArgs) -> Result<()> {
     let request = v1::DeleteEntryRequest {
-        name: entry_name(&delete.target),
+        name: entry_resource_name(&delete.target),
         condition: condition(&delete.write),
         return_previous: delete.write.previous,
         ..Default::default()
     };
     let v1::DeleteEntryResponse { revision, previous, deleted } = client.delete_entry(request).await?;
     match delete.field {
-        Some(WriteField::Revision) => print::line(&revision.to_string()),
+        Some(WriteOutputField::Revision) => print::line(&revision.to_string()),
         None => {
             let key = delete.target.key.as_str();
             let fields = vec![("key", json!(key)), ("revision", json!(revision)), ("deleted", json!(deleted))];
@@ -65,7 +66,7 @@ pub async fn delete(client: &Client, output: Output, delete: &DeleteEntryArgs) -
 
 fn put_request(put: &PutEntryArgs) -> Result<v1::PutEntryRequest> {
     Ok(v1::PutEntryRequest {
-        name: entry_name(&put.target),
+        name: entry_resource_name(&put.target),
         value: read_value(&put.source)?,
         headers: put.headers.iter().cloned().collect(),
         ttl: put.ttl.map(TryInto::try_into).transpose()?,

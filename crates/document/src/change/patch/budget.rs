@@ -19,39 +19,41 @@ impl Budget {
 
     /// Subtracts the size of the text formatting and embeds in `value` from the budget. Copying `value` also copies its
     /// formatting and embeds, but the JSON form of `value` omits them.
-    pub fn spend_formats_and_embeds(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
+    pub fn deduct_size_of_formats_and_embeds(&mut self, value: &Out, txn: &impl ReadTxn) -> Option<()> {
         match value {
-            Out::YMap(map) => map.iter(txn).try_for_each(|(_, entry)| self.spend_formats_and_embeds(&entry, txn)),
-            Out::YArray(array) if view::is_list(array, txn) => {
-                array.iter(txn).try_for_each(|element| self.spend_formats_and_embeds(&element, txn))
+            Out::YMap(map) => {
+                map.iter(txn).try_for_each(|(_, entry)| self.deduct_size_of_formats_and_embeds(&entry, txn))
             }
-            Out::YText(text) => self.spend_text(text, txn),
-            Out::YXmlText(text) => self.spend_text(text.as_ref(), txn),
+            Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
+                array.iter(txn).try_for_each(|element| self.deduct_size_of_formats_and_embeds(&element, txn))
+            }
+            Out::YText(text) => self.deduct_size_of_text_formats_and_embeds(text, txn),
+            Out::YXmlText(text) => self.deduct_size_of_text_formats_and_embeds(text.as_ref(), txn),
             Out::YXmlElement(element) => {
-                element.children(txn).try_for_each(|node| self.spend_formats_and_embeds(&out(node), txn))
+                element.children(txn).try_for_each(|node| self.deduct_size_of_formats_and_embeds(&out(node), txn))
             }
             Out::YXmlFragment(fragment) => {
-                fragment.children(txn).try_for_each(|node| self.spend_formats_and_embeds(&out(node), txn))
+                fragment.children(txn).try_for_each(|node| self.deduct_size_of_formats_and_embeds(&out(node), txn))
             }
             Out::Any(_) | Out::YArray(_) | Out::YDoc(_) | Out::UndefinedRef(_) => Some(()),
         }
     }
 
-    fn spend_text(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
+    fn deduct_size_of_text_formats_and_embeds(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
             // A copy of the text repeats the formatting attributes for each uniformly formatted range, so count them
             // for every range.
             for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
                 self.spend(name.len())?;
-                self.spend_value(format)?;
+                self.deduct_size_of_value(format)?;
             }
             match &piece.insert {
                 Out::Any(Any::String(string)) => strings += string.len(),
-                Out::Any(embedded) => self.spend_value(embedded)?,
+                Out::Any(embedded) => self.deduct_size_of_value(embedded)?,
                 nested => {
                     self.spend(view::value(nested.clone(), txn).to_string().len())?;
-                    self.spend_formats_and_embeds(nested, txn)?;
+                    self.deduct_size_of_formats_and_embeds(nested, txn)?;
                 }
             }
         }
@@ -60,15 +62,15 @@ impl Budget {
         self.spend(strings.saturating_sub(text.get_string(txn).len()))
     }
 
-    fn spend_value(&mut self, value: &Any) -> Option<()> {
+    fn deduct_size_of_value(&mut self, value: &Any) -> Option<()> {
         self.spend(1)?;
         match value {
             Any::String(string) => self.spend(string.len()),
             Any::Buffer(bytes) => self.spend(bytes.len()),
-            Any::Array(elements) => elements.iter().try_for_each(|element| self.spend_value(element)),
+            Any::Array(elements) => elements.iter().try_for_each(|element| self.deduct_size_of_value(element)),
             Any::Map(entries) => entries.iter().try_for_each(|(key, entry)| {
                 self.spend(key.len())?;
-                self.spend_value(entry)
+                self.deduct_size_of_value(entry)
             }),
             Any::Null | Any::Undefined | Any::Bool(_) | Any::Number(_) => Some(()),
         }

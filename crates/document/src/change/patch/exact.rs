@@ -12,16 +12,16 @@ pub struct Inexact<'a> {
 
 /// Returns the first number in the patch that is too large for `f64`, or is an integer that `f64` would round.
 /// Fractions may be rounded and are not reported.
-pub fn find_inexact(patch: &str) -> Option<Inexact<'_>> {
+pub fn find_number_that_f64_cannot_store(patch: &str) -> Option<Inexact<'_>> {
     let bytes = patch.as_bytes();
     let (mut at, mut depth, mut operation) = (0, 0_usize, 0);
     while let Some(byte) = bytes.get(at) {
         match byte {
-            b'"' => at = end_of_string(bytes, at + 1),
+            b'"' => at = closing_quote_index(bytes, at + 1),
             b'-' | b'0'..=b'9' => {
                 let is_part = |byte: &u8| matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E');
                 let number = &patch[at..at + bytes[at..].iter().take_while(|byte| is_part(byte)).count()];
-                if !is_exact(number) {
+                if !fits_f64_without_integer_rounding(number) {
                     return Some(Inexact { operation, number });
                 }
                 at += number.len() - 1;
@@ -37,14 +37,14 @@ pub fn find_inexact(patch: &str) -> Option<Inexact<'_>> {
 }
 
 /// Returns the index of the string's closing quote.
-fn end_of_string(bytes: &[u8], mut at: usize) -> usize {
+fn closing_quote_index(bytes: &[u8], mut at: usize) -> usize {
     while let Some(byte) = bytes.get(at).filter(|byte| **byte != b'"') {
         at += if *byte == b'\\' { 2 } else { 1 };
     }
     at
 }
 
-fn is_exact(number: &str) -> bool {
+fn fits_f64_without_integer_rounding(number: &str) -> bool {
     // Let a malformed number pass here. The JSON parser rejects it later.
     let Ok(float) = number.parse::<f64>() else { return true };
     let whole = match number.split_once('.') {
@@ -61,14 +61,19 @@ mod tests {
 
     #[test]
     fn inexact_numbers_are_reported_with_their_operation_index() {
-        let found =
-            |number: &str| find_inexact(&format!(r#"[{{"a":["9007199254740993\\\"",1]}},{{"b":{number}}}]"#)).is_some();
+        let found = |number: &str| {
+            find_number_that_f64_cannot_store(&format!(r#"[{{"a":["9007199254740993\\\"",1]}},{{"b":{number}}}]"#))
+                .is_some()
+        };
         let exact = ["0", "-0", "1766519176000", "9007199254740992", "-9007199254740994", "1e23", "0.1", "1.50", "2.0"];
         assert_eq!(exact.map(found), [false; 9]);
         let inexact = ["9007199254740993", "-9007199254740993.0", "18446744073709551615", "1e400", "-1e400"];
         assert_eq!(inexact.map(found), [true; 5]);
         let patch = r#"[{"value":[1,2,{"a":3}]},{"value":1},{"value":{"at":10000000000000001}}]"#;
-        assert_eq!(find_inexact(patch), Some(Inexact { operation: 2, number: "10000000000000001" }));
-        assert_eq!(find_inexact("\"\\"), None, "a string without an end");
+        assert_eq!(
+            find_number_that_f64_cannot_store(patch),
+            Some(Inexact { operation: 2, number: "10000000000000001" })
+        );
+        assert_eq!(find_number_that_f64_cannot_store("\"\\"), None, "a string without an end");
     }
 }

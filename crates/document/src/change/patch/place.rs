@@ -64,7 +64,7 @@ impl Patcher<'_, '_> {
     /// Prepares a JSON Patch `test` operation that compares an empty root type with `{}`, `[]` or `""`. Yjs does not
     /// record whether an empty root type is a map, an array or a text, so this function assumes the kind of `value`. If
     /// an earlier operation of the patch already fixed the root type's kind, that kind stays.
-    pub fn expect_kind(&mut self, place: &Place, value: &Value) {
+    pub fn assume_kind_of_empty_root_type(&mut self, place: &Place, value: &Value) {
         match place {
             Place::Root(root) if emptied(value).as_ref() == Some(value) && self.is_empty(root) => {
                 self.kinds.entry(root.clone()).or_insert_with(|| value.clone());
@@ -85,7 +85,7 @@ impl Patcher<'_, '_> {
             (Shape::Map(_), _) => json!({}),
             (Shape::Array(_), _) => json!([]),
             (Shape::Nothing, Some(kind)) => kind.clone(),
-            (Shape::Nothing, None) => self.kind_of_empty(root, token)?,
+            (Shape::Nothing, None) => self.infer_kind_of_empty_root_type(root, token)?,
             _ => return Ok(shape),
         };
         let shape = match (shape, &kind) {
@@ -99,7 +99,7 @@ impl Patcher<'_, '_> {
 
     /// Infers whether an empty root type is a map or an array. A root type that once had content keeps its former kind.
     /// A root type that was never used is an array if `token`, the next segment of the JSON Pointer, is `0` or `-`.
-    fn kind_of_empty(&self, root: &str, token: &str) -> Done<Value> {
+    fn infer_kind_of_empty_root_type(&self, root: &str, token: &str) -> Done<Value> {
         let is_array = match index(token) {
             None => false,
             Some(_) if branch(self.txn, root).is_some() => {

@@ -23,7 +23,7 @@ use crate::events::feed::{Subject, Topics};
 use crate::faults::Fault;
 use crate::queues::admission;
 use crate::queues::consume::MAX_WINDOW;
-use crate::queues::consume::{ClientStream, default_consumer_name};
+use crate::queues::consume::{ClientStreamIdentity, default_consumer_name};
 use crate::state::requests::selector;
 use crate::{documents, secrets};
 
@@ -32,7 +32,7 @@ const SEND_ITEMS: &str = "conclave.v1.QueueService/SendItems";
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn admit_frame_body(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
+        async fn validate_request_in_frame(ctx: &Context, body: Asked) -> Result<Admitted<Body>, Fault> {
             match body {
                 $(Asked::$variant(request) => admit_request(ctx, request).await,)*
                 Asked::Hello(_) | Asked::Ping(_) | Asked::Subscribe(_) | Asked::Unsubscribe(_) | Asked::Credit(_) => {
@@ -71,7 +71,7 @@ impl Session {
             }
             _ => None,
         };
-        let admitted = admit_frame_body(&self.ctx, body).await?;
+        let admitted = validate_request_in_frame(&self.ctx, body).await?;
         self.gathered_passages.extend(span.map(Passage::of));
         Ok(admitted)
     }
@@ -79,7 +79,10 @@ impl Session {
     /// Validates a request to send queue items that have no options. The caller has already checked the request's
     /// limits. Most requests name the same queue as the previous request, so the session caches the last queue name
     /// that it parsed and authorized.
-    pub(super) fn admit_send_without_options(&mut self, send: SendWithoutOptions) -> Result<Admitted<Body>, Fault> {
+    pub(super) fn validate_send_of_items_without_options(
+        &mut self,
+        send: SendWithoutOptions,
+    ) -> Result<Admitted<Body>, Fault> {
         let SendWithoutOptions { parent, items, create } = send;
         let queue = match &self.sent_to {
             Some((name, queue)) if *name == parent => queue.clone(),
@@ -130,7 +133,7 @@ impl Session {
                     )
                 };
                 let name = format!("{}-{}-{number}", self.at.session, self.at.attachment.0);
-                let stream = ClientStream { name, is_resumed };
+                let stream = ClientStreamIdentity { name, is_resumed };
                 let v1::Subscribe { consumer, window, credit, lease, .. } = request;
                 let mut asked = admission::consume(queue, create, &consumer, window, lease, unnamed, stream)?;
                 asked.window = asked.window.saturating_add(credit).min(MAX_WINDOW);

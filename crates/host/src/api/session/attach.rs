@@ -32,9 +32,9 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     let Context { ref shard, ref leading, ref claims, room, .. } = *ctx;
     let now = leading.time.stamp();
     let (session, attachment, resumed) = match hello.resume_token.is_empty() {
-        true => (secrets.new_session()?, AttachmentNumber(1), false),
+        true => (secrets.new_session_id()?, AttachmentNumber(1), false),
         false => {
-            let token = secrets.open_resume_token(&hello.resume_token)?;
+            let token = secrets.verify_resume_token(&hello.resume_token)?;
             if token.room != room || token.participant != claims.participant || token.project != claims.project {
                 return Err(Fault::resume_token_invalid());
             }
@@ -50,7 +50,7 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
         issued: now,
     };
     let welcome = v1::Welcome {
-        resume_token: secrets.seal_resume_token(&token).into(),
+        resume_token: secrets.sign_resume_token(&token).into(),
         room_uid: room.to_string(),
         revision: shard.room_revision(room)?.0,
         limits: Some(v1::Limits { max_update_bytes: shard.max_update_bytes() as u32, ..limits() }),
@@ -77,7 +77,7 @@ async fn resume(
         unacknowledged: unanswered,
     });
     let origin = Origin::Call { participant: token.participant.clone() };
-    match leading.proposer.propose_when_ready(Command { origin, operation }).await? {
+    match leading.proposer.propose_waiting_for_capacity(Command { origin, operation }).await? {
         Outcome::Attached { attachment } => Ok((token.session, attachment, true)),
         Outcome::SessionUnknown => Ok((secrets.new_replacement_session_id(token.session)?, AttachmentNumber(1), false)),
         Outcome::Refused(Refusal::SessionForeign) => Err(Fault::resume_token_invalid()),

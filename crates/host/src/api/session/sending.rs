@@ -98,7 +98,7 @@ impl Session {
     /// Tells the client that subscription `number` has ended with an error. Number 0 instead means that the session's
     /// participant could not rejoin the room after the session resumed.
     pub(super) async fn send_subscription_end(&mut self, number: u64, fault: Fault) -> Result<(), End> {
-        if faults::ends_stream(&fault) {
+        if faults::ends_session_stream(&fault) {
             return Err(fault.into());
         }
         let status = frame(Sequence(0), 0, Body::Status(fault.into()));
@@ -111,7 +111,7 @@ impl Session {
                 let revision = revision_of(&body);
                 self.send(frame(sequence, revision, body)).await
             }
-            Err(fault) if faults::ends_stream(&fault) => Err(fault.into()),
+            Err(fault) if faults::ends_session_stream(&fault) => Err(fault.into()),
             Err(fault) => self.send(frame(sequence, 0, Body::Status(fault.into()))).await,
         }
     }

@@ -18,7 +18,7 @@ use conclave_proto::v1::server_frame::Body;
 use conclave_types::limits::MAX_SUBSCRIPTIONS;
 use tokio::sync::Notify;
 
-use crate::events::feed::{DocumentPermits, Element, ElementBody, Feed};
+use crate::events::feed::{DocumentMemoryPermits, Element, ElementBody, Feed};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
@@ -31,7 +31,7 @@ pub struct Subscriptions {
     by_number: BTreeMap<u64, Subscription>,
     /// Notified when a feed may have an element to send.
     pub wake: Arc<Notify>,
-    pub turns: DocumentPermits,
+    pub turns: DocumentMemoryPermits,
     /// True if any subscription may have events or a marker to send.
     pending: bool,
     /// Number of the subscription served last, for round-robin order.
@@ -157,14 +157,14 @@ impl Subscriptions {
     /// Returns the next batch of events or marker that the client must receive before a reply with revision `upto`.
     /// Only subscriptions that have caught up or were resumed can delay a reply.
     pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
-        self.next_element_matching(|subscription| subscription.blocks_reply_at(upto))
+        self.next_element_matching(|subscription| subscription.must_send_events_before_reply(upto))
     }
 
     /// True if a reply with revision `upto` must keep waiting, because a subscription is still loading events that may
     /// come before the reply. Only subscriptions that have caught up or were resumed count.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
-            subscription.blocks_reply_at(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
+            subscription.must_send_events_before_reply(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
         };
         self.by_number.values().any(behind)
     }
@@ -191,8 +191,8 @@ impl Subscriptions {
 }
 
 impl Subscription {
-    fn blocks_reply_at(&self, revision: u64) -> bool {
-        self.cursor < revision && (self.is_resumed || self.feed.as_ref().is_some_and(Feed::is_live))
+    fn must_send_events_before_reply(&self, revision: u64) -> bool {
+        self.cursor < revision && (self.is_resumed || self.feed.as_ref().is_some_and(Feed::has_caught_up))
     }
 
     fn next(&mut self) -> Option<Result<Element, Fault>> {

@@ -13,13 +13,13 @@ use crate::api::context::Context;
 use crate::faults::{self, Fault};
 use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
-use crate::shard::streams::EndReason;
+use crate::shard::streams::SessionStreamEndReason;
 
 pub struct Termination {
     shard: Arc<Shard>,
     leading: Arc<LeaderState>,
     room_name: RoomName,
-    ended: watch::Receiver<Option<EndReason>>,
+    ended: watch::Receiver<Option<SessionStreamEndReason>>,
 }
 
 impl Termination {
@@ -33,12 +33,12 @@ impl Termination {
     pub async fn over(&mut self) -> Fault {
         tokio::select! {
             biased;
-            () = self.leading.ended.cancelled() => return self.shard.not_leader(),
+            () = self.leading.ended.cancelled() => return self.shard.not_leader_error(),
             _ = self.ended.changed() => {}
         }
         match *self.ended.borrow() {
-            Some(EndReason::RoomDeleted) => faults::room_not_found(&self.room_name),
-            Some(EndReason::Superseded) | None => refused(Refusal::Superseded),
+            Some(SessionStreamEndReason::RoomDeleted) => faults::room_not_found(&self.room_name),
+            Some(SessionStreamEndReason::Superseded) | None => refused(Refusal::Superseded),
         }
     }
 

@@ -133,7 +133,7 @@ impl<T> Sources<T> {
     }
 
     /// Removes and returns one expired source. Call it until it returns `None`.
-    pub fn expire_one(&mut self, now: Timestamp) -> Option<(Source, T)> {
+    pub fn remove_one_expired_source(&mut self, now: Timestamp) -> Option<(Source, T)> {
         while let Some(&(check_at, source)) = self.expiry_checks.first()
             && check_at <= now
         {
@@ -150,7 +150,7 @@ impl<T> Sources<T> {
         None
     }
 
-    /// Returns the earliest time at which a stored awareness may expire. The caller should call [`Sources::expire_one`]
+    /// Returns the earliest time at which a stored awareness may expire. The caller should call [`Sources::remove_one_expired_source`]
     /// at that time.
     pub fn next(&self) -> Option<Timestamp> {
         self.expiry_checks.first().map(|(check_at, _)| *check_at)
@@ -183,7 +183,7 @@ mod tests {
     }
 
     fn expired(sources: &mut Sources<u32>, now: Timestamp) -> Vec<u64> {
-        std::iter::from_fn(|| sources.expire_one(now)).map(|(source, _)| source.number).collect()
+        std::iter::from_fn(|| sources.remove_one_expired_source(now)).map(|(source, _)| source.number).collect()
     }
 
     #[test]

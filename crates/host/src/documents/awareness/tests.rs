@@ -28,7 +28,7 @@ impl Viewed {
     fn show(&self, session: Option<SessionId>, payload: &'static str) -> usize {
         let participant = "ada".parse().expect("a participant");
         let path = "notes.md".parse().expect("a path");
-        let source = Source { document: (ROOM, NOTES), number: source_number(session, &participant) };
+        let source = Source { document: (ROOM, NOTES), number: awareness_source_id(session, &participant) };
         self.awareness.show(&self.hub, source, path, &participant, session, payload.into())
     }
 
@@ -60,7 +60,7 @@ fn decoded(events: &[Arc<PublishedEvent>]) -> Vec<(u64, String)> {
 #[test]
 fn viewers_get_every_awareness_update_and_late_joiners_get_the_latest() {
     let mut viewed = awareness_with_viewer(Listener::Anonymous);
-    let (ada, bob) = (session_number(ADA), session_number(BOB));
+    let (ada, bob) = (awareness_source_id_of_session(ADA), awareness_source_id_of_session(BOB));
     assert_eq!(viewed.show(Some(ADA), "1"), 1);
     viewed.show(Some(BOB), "2");
     viewed.show(Some(ADA), "3");
@@ -79,7 +79,7 @@ fn session_does_not_receive_its_own_awareness() {
 #[test]
 fn empty_payload_or_clean_session_end_removes_awareness() {
     let mut viewed = awareness_with_viewer(Listener::Anonymous);
-    let (ada, bob) = (session_number(ADA), session_number(BOB));
+    let (ada, bob) = (awareness_source_id_of_session(ADA), awareness_source_id_of_session(BOB));
     viewed.show(Some(ADA), "1");
     viewed.show(Some(BOB), "2");
     viewed.show(Some(ADA), "");
@@ -96,7 +96,7 @@ fn empty_payload_or_clean_session_end_removes_awareness() {
 #[test]
 fn removal_of_old_awareness_is_published_before_the_same_sessions_new_awareness() {
     let mut viewed = awareness_with_viewer(Listener::Anonymous);
-    let ada = session_number(ADA);
+    let ada = awareness_source_id_of_session(ADA);
     viewed.show(Some(ADA), "1");
     viewed.awareness.session_left(ADA);
     viewed.show(Some(ADA), "2");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use conclave_faults::{Point, reached};
 use conclave_raft::LocalWriteError;
-use conclave_room::{LocalHeader, local, read};
+use conclave_room::{DocumentCompactionState, local, read};
 use conclave_storage::{EngineError, Family};
 use conclave_types::Revision;
 use conclave_types::limits::MAX_DOCUMENT_BYTES;
@@ -94,7 +94,7 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
 
 struct Merged {
     /// Metadata of the document's compacted state at the time the merge started.
-    from: Option<LocalHeader>,
+    from: Option<DocumentCompactionState>,
     base: Bytes,
     /// Revision of the last update that the new compacted state includes.
     upto: Revision,

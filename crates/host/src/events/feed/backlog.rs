@@ -46,7 +46,7 @@ impl Item {
     fn bytes(&self) -> usize {
         match self {
             Item::Event(_, event) => event.len(),
-            Item::Update(update) => update.event_bytes(),
+            Item::Update(update) => update.estimated_event_bytes(),
             Item::Gap(..) => 0,
         }
     }
@@ -83,7 +83,7 @@ impl Backlog {
 
     /// Returns the revision just before the first buffered event, or `None` if nothing is buffered. All events up to
     /// the returned revision have already left the buffer.
-    pub fn revision_before_first_item(&self) -> Option<Revision> {
+    pub fn revision_before_first_buffered_event(&self) -> Option<Revision> {
         self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
     }
 
@@ -108,17 +108,17 @@ impl Backlog {
                 Item::Update(update) => batch.push(&update.event()),
                 Item::Gap(_, gap) if batch.is_empty() => {
                     let gap = *gap;
-                    self.drop_first();
+                    self.remove_first_buffered_event();
                     return Some(Next::Gap(gap));
                 }
                 Item::Gap(..) => break,
             }
-            self.drop_first();
+            self.remove_first_buffered_event();
         }
         (!batch.is_empty()).then_some(Next::Events(batch))
     }
 
-    fn drop_first(&mut self) {
+    fn remove_first_buffered_event(&mut self) {
         self.parts = 0;
         if let Some(first) = self.items.pop_front() {
             self.bytes -= first.bytes();
@@ -162,13 +162,13 @@ mod tests {
         backlog.push_update(large.clone());
         backlog.push_update(update(6, 10));
         assert_eq!(updates(backlog.next()).len(), 1);
-        assert_eq!(backlog.revision_before_first_item(), Some(Revision(4)));
+        assert_eq!(backlog.revision_before_first_buffered_event(), Some(Revision(4)));
         let mut whole = Vec::new();
         for part in 0..2 {
             let taken = updates(backlog.next());
             let [(5, update)] = &taken[..] else { panic!("{taken:?}") };
             assert_eq!((update.part, update.more), (part, true));
-            assert_eq!(backlog.revision_before_first_item(), Some(Revision(4)));
+            assert_eq!(backlog.revision_before_first_buffered_event(), Some(Revision(4)));
             whole.extend_from_slice(&update.update);
         }
         let taken = updates(backlog.next());

@@ -24,8 +24,8 @@ use tokio::sync::{Notify, oneshot};
 use super::backlog::{Backlog, Next};
 use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::place::FeedContext;
-use super::turns::{DocumentPermit, DocumentPermits};
-use crate::documents::{self, ClientState, MissingUpdate, MissingUpdates};
+use super::turns::{DocumentMemoryPermits, DocumentPermit};
+use crate::documents::{self, ContentKnownToClient, MissingUpdate, MissingUpdates};
 use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
@@ -38,12 +38,12 @@ pub struct DocumentFeed {
     number: DocumentNumber,
     listening: ListenerHandle,
     wake: Arc<Notify>,
-    turns: DocumentPermits,
+    turns: DocumentMemoryPermits,
     /// The document's path at the last read from storage.
     path: DocumentPath,
     /// The state vector or revision that the subscriber gave when it subscribed. Used until the subscriber has been
     /// sent everything that it was missing.
-    first: ClientState,
+    first: ContentKnownToClient,
     /// Position up to which the subscriber has the document's updates. Valid only after the first sync has been sent.
     cursor: Cursor,
     joined_once: bool,
@@ -69,14 +69,18 @@ impl DocumentFeed {
         create: bool,
         after: Revision,
         wake: Arc<Notify>,
-        turns: DocumentPermits,
+        turns: DocumentMemoryPermits,
     ) -> Result<Self, Fault> {
         refuse_copy_of_deleted_or_renamed_document(&at, &path, &vector, after).await?;
-        let create = create && at.claims.may_edit(&path);
+        let create = create && at.claims.may_edit_document(&path);
         let participant = &at.claims.participant;
         let view = documents::open(&at.shard, &at.leading, at.room, &path, create, participant).await?;
         let listening = at.join(Channel::Document(view.number), &wake);
-        let first = if after == NO_REVISION { ClientState::Vector(vector) } else { ClientState::After(after) };
+        let first = if after == NO_REVISION {
+            ContentKnownToClient::Vector(vector)
+        } else {
+            ContentKnownToClient::After(after)
+        };
         Ok(DocumentFeed {
             at,
             number: view.number,
@@ -119,7 +123,7 @@ impl DocumentFeed {
                         self.phase = Phase::Reading { joined, turn };
                         return Ok(None);
                     }
-                    Err(oneshot::error::TryRecvError::Closed) => return Err(self.at.shard.not_leader()),
+                    Err(oneshot::error::TryRecvError::Closed) => return Err(self.at.shard.not_leader_error()),
                 },
                 Phase::Sending { backlog, revision, vector, _turn } => self.send(backlog, revision, vector, _turn),
                 Phase::Awareness { shown, vector } => self.show(shown, vector),
@@ -141,7 +145,7 @@ impl DocumentFeed {
 
     /// Reads the updates that the subscriber is missing: inline for a small document, otherwise in a shard task.
     fn read(&self) -> oneshot::Receiver<Result<MissingUpdates, Fault>> {
-        let have = if self.joined_once { ClientState::After(self.cursor.sent()) } else { self.first.clone() };
+        let have = if self.joined_once { ContentKnownToClient::After(self.cursor.sent()) } else { self.first.clone() };
         let (shard, room, number) = (self.at.shard.clone(), self.at.room, self.number);
         let mut join = Box::pin(async move { documents::join(&shard, room, number, have).await });
         let (mut tell, joined) = oneshot::channel();
@@ -175,7 +179,7 @@ impl DocumentFeed {
         // Decide whether to send back the updates that the subscriber's own session pushed. A subscriber that resumes
         // from a revision still has its own updates. A subscriber that sends a state vector may have lost its own
         // updates, so the feed includes them.
-        let by_vector = !self.joined_once && matches!(self.first, ClientState::Vector(_));
+        let by_vector = !self.joined_once && matches!(self.first, ContentKnownToClient::Vector(_));
         let mut backlog = Backlog::default();
         for MissingUpdate { revision, time, participant, session, update, state } in updates {
             if by_vector || state || !self.at.is_subscribers_session(session) {

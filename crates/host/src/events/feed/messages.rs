@@ -89,7 +89,7 @@ impl MessagesFeed {
         match batch.is_empty() {
             // All messages in this read came from the subscriber's own session, so none is sent. Storage may hold more
             // messages.
-            true if !stored.is_empty() => self.progress_only_element(sent),
+            true if !stored.is_empty() => self.empty_batch_with_revision(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
@@ -97,7 +97,7 @@ impl MessagesFeed {
 
     /// Returns a batch without events, which only tells the subscriber the revision that the feed has reached. The
     /// empty batch lets the feed pause, so that one call does not read an unbounded number of messages.
-    fn progress_only_element(&self, sent: Revision) -> Result<Option<Element>, Fault> {
+    fn empty_batch_with_revision(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }
 }

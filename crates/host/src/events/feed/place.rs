@@ -27,7 +27,7 @@ pub struct FeedContext {
 impl FeedContext {
     /// Checks that the room exists and has reached revision `after`. A deposed leader may not know the newest
     /// revisions, so the check first confirms leadership with a read barrier.
-    pub(super) async fn check_cursor(&self, after: Revision) -> Result<(), Fault> {
+    pub(super) async fn check_room_has_reached_revision(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;
         if after > revision { Err(Fault::cursor_ahead(after.0, revision.0)) } else { Ok(()) }
@@ -47,7 +47,7 @@ impl FeedContext {
         }
     }
 
-    pub(super) fn on_leader(&self) -> RoomOnLeader<'_> {
+    pub(super) fn room_on_leader(&self) -> RoomOnLeader<'_> {
         RoomOnLeader { shard: &self.shard, leading: &self.leading, room: self.room, room_name: &self.room_name }
     }
 

@@ -91,7 +91,7 @@ impl RoomFeed {
                 Taken::Ended => return Err(self.at.room_not_found()),
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
-                    let batch = match self.first_rename_to_allowed_path(&taken) {
+                    let batch = match self.index_of_first_rename_into_accessible_path(&taken) {
                         // A rename moved a document to a path that this subscriber may open. The subscriber needs the
                         // document's content before the rename event. Send only the events before the rename, and read
                         // the rest from storage.
@@ -111,8 +111,8 @@ impl RoomFeed {
 
     /// Finds the first rename that moves a document from a path that the subscriber may not open to a path that it may
     /// open. Returns the index of the first event with the revision of that rename.
-    fn first_rename_to_allowed_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
-        let may_open = |path| self.at.claims.may_open(path);
+    fn index_of_first_rename_into_accessible_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
+        let may_open = |path| self.at.claims.may_open_document(path);
         let place = taken.iter().position(|event| match &event.about {
             EventSubject::Renamed { from, to } => {
                 event.revision > self.cursor.stored && !may_open(from) && may_open(to)
@@ -140,7 +140,7 @@ impl RoomFeed {
         }
         let before = self.cursor.sent();
         let body = backlog.next();
-        let sent = backlog.revision_before_first_item().unwrap_or(reading.read_to()).max(before);
+        let sent = backlog.revision_before_first_buffered_event().unwrap_or(reading.read_to()).max(before);
         self.cursor = Cursor::at(sent);
         if backlog.is_empty() && reading.is_done() {
             self.phase = Phase::Following;

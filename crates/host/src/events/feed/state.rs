@@ -142,9 +142,9 @@ impl StateFeed {
                         self.cursor = self.cursor.max(buffer.read_to);
                         self.phase = Phase::LiveChanges;
                     }
-                    self.element_of(batch)
+                    self.element_unless_empty_batch(batch)
                 }
-                Phase::StoredChanges => self.next_stored_changes()?,
+                Phase::StoredChanges => self.read_next_stored_changes()?,
                 Phase::LiveChanges if !self.has_sent_live => {
                     self.has_sent_live = true;
                     Some(Element::live(self.cursor, Bytes::new()))
@@ -159,7 +159,7 @@ impl StateFeed {
                         self.cursor = read_to;
                         let mut batch = EventBatch::default();
                         events.iter().for_each(|event| batch.push(&event.event));
-                        self.element_of(batch)
+                        self.element_unless_empty_batch(batch)
                     }
                     Published::Missed => {
                         self.phase = Phase::StoredChanges;
@@ -185,9 +185,9 @@ impl StateFeed {
         Ok((self.cursor != Revision(0)).then_some(gap))
     }
 
-    fn next_stored_changes(&mut self) -> Result<Option<Element>, Fault> {
+    fn read_next_stored_changes(&mut self) -> Result<Option<Element>, Fault> {
         let tables = self.at.shard.snapshot_tables();
-        let view = reads::view(self.at.on_leader(), &tables)?;
+        let view = reads::view(self.at.room_on_leader(), &tables)?;
         if self.cursor < view.header().map_err(broken)?.trimmed_to {
             self.phase = Phase::NeedsSnapshot;
             return Ok(None);
@@ -199,7 +199,7 @@ impl StateFeed {
             self.phase = Phase::LiveChanges;
         }
         let events: Vec<_> = page.changes.into_iter().map(entries::event).collect();
-        Ok(self.element_of(EventBatch::of(&events)))
+        Ok(self.element_unless_empty_batch(EventBatch::of(&events)))
     }
 
     fn buffer_changes_during_snapshot(&mut self) -> Result<(), Fault> {
@@ -246,7 +246,7 @@ impl StateFeed {
 
     /// Wraps the batch in a stream element. Returns `None` for an empty batch, unless the watcher's cursor lags by
     /// `MAX_CURSOR_LAG` revisions or more.
-    fn element_of(&self, batch: EventBatch) -> Option<Element> {
+    fn element_unless_empty_batch(&self, batch: EventBatch) -> Option<Element> {
         let is_cursor_old = self.cursor.0 - self.reported_cursor.0 >= MAX_CURSOR_LAG;
         (is_cursor_old || !batch.is_empty()).then(|| Element::events(self.cursor, batch))
     }
@@ -254,7 +254,7 @@ impl StateFeed {
 
 /// Sends a `Progress` event to each of the room's state watchers that enabled progress events. Returns the room's
 /// current revision. Each `Progress` event carries this revision or a later one.
-pub async fn publish_progress(at: &FeedContext) -> Result<Revision, Fault> {
+pub async fn publish_progress_event(at: &FeedContext) -> Result<Revision, Fault> {
     at.shard.read_barrier().await?;
     let revision = at.revision()?;
     // A change becomes readable in the store slightly before its event is published. The second read barrier waits

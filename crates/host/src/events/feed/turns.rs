@@ -10,18 +10,18 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const MAX_CONCURRENT: usize = 2;
 
 #[derive(Debug, Clone)]
-pub struct DocumentPermits(Arc<Semaphore>);
+pub struct DocumentMemoryPermits(Arc<Semaphore>);
 
 /// Permit to hold one whole document in memory; released on drop.
 pub type DocumentPermit = OwnedSemaphorePermit;
 
-impl Default for DocumentPermits {
+impl Default for DocumentMemoryPermits {
     fn default() -> Self {
-        DocumentPermits(Arc::new(Semaphore::new(MAX_CONCURRENT)))
+        DocumentMemoryPermits(Arc::new(Semaphore::new(MAX_CONCURRENT)))
     }
 }
 
-impl DocumentPermits {
+impl DocumentMemoryPermits {
     pub fn has_free_permit(&self) -> bool {
         self.0.available_permits() > 0
     }

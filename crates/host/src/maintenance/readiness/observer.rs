@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 use tracing::info;
 
-use super::{HostView, MetAt, ReplicaView, decide};
+use super::{HostReadinessFacts, MetAt, ReplicaReadinessFacts, decide};
 use crate::node::admin::Admin;
 
 /// HTTP path of the readiness endpoint.
@@ -72,14 +72,17 @@ impl Observer {
         }
     }
 
-    fn view(&self) -> HostView {
+    fn view(&self) -> HostReadinessFacts {
         let Admin { node, store, serving, engine, .. } = &*self.admin;
         let table = serving.table.borrow().clone();
         let listing = table.filter(|table| table.node(*node).is_some_and(|known| known.store == *store));
-        HostView { replicas: listing.map(|table| self.replicas(&table)), takes_writes: engine.pressure() < 1.0 }
+        HostReadinessFacts {
+            replicas: listing.map(|table| self.replicas(&table)),
+            takes_writes: engine.pressure() < 1.0,
+        }
     }
 
-    fn replicas(&self, table: &ClusterTable) -> BTreeMap<(GroupId, ReplicaId), Option<ReplicaView>> {
+    fn replicas(&self, table: &ClusterTable) -> BTreeMap<(GroupId, ReplicaId), Option<ReplicaReadinessFacts>> {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
         let heard = self.recently_heard_nodes();
@@ -87,8 +90,9 @@ impl Observer {
         // the cluster table still lists the replica in a store that this host has lost, the replica counts as missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
             let found = found.filter(|found| listed.store == *store && found.replica() == listed.replica);
-            let status = |found: &Group| GroupStatus { committed: found.cluster_committed(), ..found.status() };
-            ((group, listed.replica), found.map(|found| replica_view(&status(found), &heard)))
+            let status =
+                |found: &Group| GroupStatus { committed: found.last_commit_index_from_leader(), ..found.status() };
+            ((group, listed.replica), found.map(|found| replica_readiness_facts(&status(found), &heard)))
         };
         let metadata = table.meta_replica_of(*node);
         let metadata = metadata.map(|listed| view(GroupId::META, listed, cluster.meta_group()));
@@ -106,7 +110,7 @@ impl Observer {
     }
 }
 
-fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView {
+fn replica_readiness_facts(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaReadinessFacts {
     let is_heard = |peer: &PeerAddress| peer.node.is_some_and(|node| heard.contains(&node));
     let voters = status.voters.iter();
     let present = voters.filter(|(id, peer)| **id == status.replica || is_heard(peer)).count();
@@ -119,7 +123,7 @@ fn replica_view(status: &GroupStatus, heard: &BTreeSet<NodeUuid>) -> ReplicaView
         }
     };
     let entries_behind = status.committed.map(|committed| committed.saturating_sub(status.applied.unwrap_or_default()));
-    ReplicaView {
+    ReplicaReadinessFacts {
         has_stopped: status.fatal.is_some(),
         has_vote: status.voters.contains_key(&status.replica) && !status.changing,
         hears_majority,
@@ -161,9 +165,13 @@ mod tests {
 
     #[test]
     fn follower_without_a_leader_reports_that_it_is_a_voter_and_how_far_it_lags() {
-        let expected =
-            ReplicaView { has_stopped: false, has_vote: true, hears_majority: true, entries_behind: Some(30) };
-        assert_eq!(replica_view(&status(&[1, 2, 3]), &heard(&[3])), expected);
+        let expected = ReplicaReadinessFacts {
+            has_stopped: false,
+            has_vote: true,
+            hears_majority: true,
+            entries_behind: Some(30),
+        };
+        assert_eq!(replica_readiness_facts(&status(&[1, 2, 3]), &heard(&[3])), expected);
     }
 
     #[test]
@@ -177,7 +185,11 @@ mod tests {
             (&[1, 2, 3, 4], &[3], false),
         ];
         for (voters, nodes, hears_majority) in cases {
-            assert_eq!(replica_view(&status(voters), &heard(nodes)).hears_majority, hears_majority, "{voters:?}");
+            assert_eq!(
+                replica_readiness_facts(&status(voters), &heard(nodes)).hears_majority,
+                hears_majority,
+                "{voters:?}"
+            );
         }
     }
 
@@ -186,15 +198,18 @@ mod tests {
         let leader = Some((ReplicaId(3), PeerAddress { node: Some(node(3)), address: String::new() }));
         let leadership = Leadership::Follower { term: 1, leader };
         let follower = GroupStatus { leadership, ..status(&[1, 2, 3, 4, 5]) };
-        assert!(replica_view(&follower, &heard(&[3])).hears_majority, "the other followers are not connected to it");
-        assert!(!replica_view(&follower, &heard(&[2, 4, 5])).hears_majority, "no entries come");
+        assert!(
+            replica_readiness_facts(&follower, &heard(&[3])).hears_majority,
+            "the other followers are not connected to it"
+        );
+        assert!(!replica_readiness_facts(&follower, &heard(&[2, 4, 5])).hears_majority, "no entries come");
     }
 
     #[test]
     fn replica_counts_as_non_voting_if_it_is_a_learner_or_its_group_is_changing_members() {
-        assert!(!replica_view(&status(&[2, 3]), &heard(&[])).has_vote);
+        assert!(!replica_readiness_facts(&status(&[2, 3]), &heard(&[])).has_vote);
         let changing = GroupStatus { changing: true, ..status(&[1, 2, 3]) };
-        assert!(!replica_view(&changing, &heard(&[])).has_vote);
+        assert!(!replica_readiness_facts(&changing, &heard(&[])).has_vote);
     }
 
     #[test]

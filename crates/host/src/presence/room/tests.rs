@@ -32,7 +32,7 @@ fn unary_attach_request(participant: &str, uid: Option<ParticipantUid>) -> Attac
     AttachRequest { attacher: Attacher::Call(uid), ..session_attach_request(participant, ADA) }
 }
 
-fn with_color(attaching: AttachRequest, color: &str) -> AttachRequest {
+fn with_color_attribute(attaching: AttachRequest, color: &str) -> AttachRequest {
     AttachRequest { attributes: BTreeMap::from([("color".into(), color.into())]), ..attaching }
 }
 
@@ -41,7 +41,7 @@ fn names(room: &RoomPresence, now: Timestamp) -> Vec<String> {
 }
 
 /// Returns the changes published at `now`: kind, name, and the first byte of the uid.
-fn last_published(room: &mut RoomPresence, now: Timestamp) -> Vec<(ChangeKind, String, u8)> {
+fn last_published(room: &mut RoomPresence, now: Timestamp) -> Vec<(PresenceChangeKind, String, u8)> {
     let changes = room.changes(now).into_iter();
     changes.map(|change| (change.kind, change.participant.name.to_string(), change.participant.uid.0[0])).collect()
 }
@@ -54,16 +54,16 @@ fn over(from: Timestamp) -> Timestamp {
 fn participant_is_present_until_its_lease_expires() {
     let mut room = RoomPresence::default();
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
-    assert_eq!(last_published(&mut room, START), [(ChangeKind::Attached, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, START), [(PresenceChangeKind::Attached, "ada".into(), 1)]);
     assert_eq!(names(&room, over(START).plus_ms(0).min(START.plus_ms(LEASE_MS))), ["ada"]);
     assert_eq!(room.next(), Some(over(START)));
 
     // Lookups do not return an expired participant, even before it is removed.
     let end = over(START);
     assert!(names(&room, end).is_empty());
-    assert!(room.by_name(end, &name("ada")).is_none() && room.by_uid(end, uid(1)).is_none());
+    assert!(room.participant_by_name(end, &name("ada")).is_none() && room.participant_by_uid(end, uid(1)).is_none());
     room.expire(end);
-    assert_eq!(last_published(&mut room, end), [(ChangeKind::LeaseEnded, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, end), [(PresenceChangeKind::LeaseEnded, "ada".into(), 1)]);
     assert_eq!(room.take_session_lease_changes().0, [ADA]);
     assert!(room.can_be_dropped(end.plus_ms(BATCH_INTERVAL_MS)));
 }
@@ -100,9 +100,10 @@ fn attaching_again_updates_the_participant_and_keeps_its_uid() {
     let same = room.attach(later, session_attach_request("ada", ADA), uid(2)).expect("renewed");
     assert_eq!((same.uid, same.updated), (uid(1), START));
     assert_eq!(last_published(&mut room, later), [], "a renewal is no change");
-    let red = room.attach(later, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
+    let red =
+        room.attach(later, with_color_attribute(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!((red.uid, red.created, red.updated), (uid(1), START, later));
-    assert_eq!(last_published(&mut room, later), [(ChangeKind::Updated, "ada".into(), 1)]);
+    assert_eq!(last_published(&mut room, later), [(PresenceChangeKind::Updated, "ada".into(), 1)]);
 }
 
 #[test]
@@ -113,7 +114,8 @@ fn session_that_attaches_under_a_new_name_replaces_its_old_participant() {
     let later = START.plus_ms(1_000);
     room.attach(later, session_attach_request("ada#phone", ADA), uid(2)).expect("attached under another name");
     assert_eq!(names(&room, later), ["ada#phone"]);
-    let moved = [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "ada#phone".into(), 2)];
+    let moved =
+        [(PresenceChangeKind::Detached, "ada".into(), 1), (PresenceChangeKind::Attached, "ada#phone".into(), 2)];
     assert_eq!(last_published(&mut room, later), moved);
 }
 
@@ -132,7 +134,7 @@ fn attaching_under_a_name_in_use_is_refused() {
     for attaching in refused {
         assert_eq!(room.attach(START, attaching, uid(2)).err(), Some(AttachError::NameHeld));
     }
-    assert_eq!(room.by_name(START, &name("ada")).expect("still here").uid, uid(1));
+    assert_eq!(room.participant_by_name(START, &name("ada")).expect("still here").uid, uid(1));
 }
 
 #[test]
@@ -158,7 +160,7 @@ fn attach_with_replace_takes_over_a_name_held_by_the_same_identity() {
     let changes = room.changes(later);
     assert!(changes.iter().all(|change| change.by == Some(BOB)), "the one who lost the name is told");
     let kinds: Vec<_> = changes.iter().map(|change| (change.kind, change.participant.uid)).collect();
-    assert_eq!(kinds, [(ChangeKind::Detached, uid(1)), (ChangeKind::Attached, uid(2))]);
+    assert_eq!(kinds, [(PresenceChangeKind::Detached, uid(1)), (PresenceChangeKind::Attached, uid(2))]);
     // Bob's session has taken over the name "ada", so ending Ada's session removes no participant.
     room.session_left(later, ADA);
     assert_eq!(names(&room, later), ["ada"]);
@@ -184,7 +186,7 @@ fn participant_uid_cannot_be_used_by_another_identity() {
         room.attach(START, unary_attach_request("bob", Some(uid(1))), uid(2)).err(),
         Some(AttachError::UidForeign)
     );
-    assert_eq!(room.detach(START, &name("ada"), &name("bob"), Some(uid(1)), None), Err(NotAttached));
+    assert_eq!(room.detach(START, &name("ada"), &name("bob"), Some(uid(1)), None), Err(ParticipantNotAttached));
     assert_eq!(names(&room, START), ["ada"]);
 }
 
@@ -193,12 +195,12 @@ fn detach_is_refused_without_the_participants_own_session_or_uid() {
     let mut room = RoomPresence::default();
     let ada = name("ada");
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
-    assert_eq!(room.detach(START, &ada, &ada, None, None), Err(NotAttached));
-    assert_eq!(room.detach(START, &ada, &ada, None, Some(BOB)), Err(NotAttached));
-    assert_eq!(room.detach(START, &ada, &ada, Some(uid(2)), Some(ADA)), Err(NotAttached));
-    assert_eq!(room.detach(START, &name("bob"), &ada, None, Some(ADA)), Err(NotAttached));
+    assert_eq!(room.detach(START, &ada, &ada, None, None), Err(ParticipantNotAttached));
+    assert_eq!(room.detach(START, &ada, &ada, None, Some(BOB)), Err(ParticipantNotAttached));
+    assert_eq!(room.detach(START, &ada, &ada, Some(uid(2)), Some(ADA)), Err(ParticipantNotAttached));
+    assert_eq!(room.detach(START, &name("bob"), &ada, None, Some(ADA)), Err(ParticipantNotAttached));
     assert_eq!(room.detach(START, &ada, &ada, None, Some(ADA)), Ok(()));
-    assert_eq!(room.detach(START, &ada, &ada, None, Some(ADA)), Err(NotAttached));
+    assert_eq!(room.detach(START, &ada, &ada, None, Some(ADA)), Err(ParticipantNotAttached));
     room.attach(START, session_attach_request("ada", ADA), uid(3)).expect("attached again");
     assert_eq!(room.detach(START, &ada, &ada, Some(uid(3)), None), Ok(()));
 }
@@ -233,7 +235,8 @@ fn rapid_presence_changes_are_coalesced_into_ten_batches_per_second() {
     let mut batches = Vec::new();
     for ms in 1..=1_000 {
         let now = START.plus_ms(ms);
-        room.attach(now, with_color(session_attach_request("ada", ADA), &ms.to_string()), uid(2)).expect("changed");
+        room.attach(now, with_color_attribute(session_attach_request("ada", ADA), &ms.to_string()), uid(2))
+            .expect("changed");
         let changes = room.changes(now);
         if let [change] = &changes[..] {
             assert_eq!(change.participant.attributes["color"], ms.to_string());
@@ -253,7 +256,7 @@ fn change_reverted_within_a_batch_is_not_published() {
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
     // Ada changes an attribute and changes it back, which also leaves nothing to publish.
-    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
+    room.attach(START, with_color_attribute(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     room.attach(START, session_attach_request("ada", ADA), uid(3)).expect("changed back");
     assert!(room.unpublished.is_empty());
     // Ada detaches and attaches again. She gets a new uid, so watchers are told of both the detach and the attach.
@@ -262,7 +265,7 @@ fn change_reverted_within_a_batch_is_not_published() {
     let now = START.plus_ms(BATCH_INTERVAL_MS);
     assert_eq!(
         last_published(&mut room, now),
-        [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "ada".into(), 4)]
+        [(PresenceChangeKind::Detached, "ada".into(), 1), (PresenceChangeKind::Attached, "ada".into(), 4)]
     );
 }
 
@@ -276,7 +279,7 @@ fn lease_expiry_is_published_even_if_the_session_reattaches_at_once() {
     room.attach(end, session_attach_request("ada", ADA), uid(2)).expect("attached anew");
     assert_eq!(
         last_published(&mut room, end),
-        [(ChangeKind::LeaseEnded, "ada".into(), 1), (ChangeKind::Attached, "ada".into(), 2)]
+        [(PresenceChangeKind::LeaseEnded, "ada".into(), 1), (PresenceChangeKind::Attached, "ada".into(), 2)]
     );
 }
 
@@ -293,7 +296,7 @@ fn new_watcher_gets_the_last_published_participants() {
     // omit both changes. A change that is undone before the next batch produces no event, so a snapshot that included
     // the change would stay wrong.
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
-    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
+    room.attach(START, with_color_attribute(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
     assert!(room.last_published(None).all(|attached| attached.attributes.is_empty()));
     // Ada leaves. New watchers still see her, because her departure is not published yet.
@@ -302,7 +305,7 @@ fn new_watcher_gets_the_last_published_participants() {
     let now = START.plus_ms(BATCH_INTERVAL_MS);
     assert_eq!(
         last_published(&mut room, now),
-        [(ChangeKind::Detached, "ada".into(), 1), (ChangeKind::Attached, "bob".into(), 2)]
+        [(PresenceChangeKind::Detached, "ada".into(), 1), (PresenceChangeKind::Attached, "bob".into(), 2)]
     );
     assert_eq!(shown(&room, None), [("bob".into(), 2)]);
 }
@@ -313,7 +316,7 @@ fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     assert_eq!(shown(&room, Some(ADA)), [("ada".into(), 1)]);
     last_published(&mut room, START);
-    room.attach(START, with_color(session_attach_request("ada", ADA), "red"), uid(2)).expect("changed");
+    room.attach(START, with_color_attribute(session_attach_request("ada", ADA), "red"), uid(2)).expect("changed");
     assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));

@@ -18,7 +18,7 @@ const GROUP: GroupId = GroupId(1);
 #[test]
 fn replaying_a_log_of_the_first_release_produces_that_releases_state() {
     let engine = Arc::new(MemoryEngine::new());
-    let mut machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(MachineSignals::default()));
+    let mut machine = ShardMachine::new(GROUP, engine.clone(), Arc::new(SharedShardState::default()));
     let (mut rest, mut index) = (LOG, 0);
     while let Some((length, behind)) = rest.split_first_chunk() {
         let (payload, behind) = behind.split_at(u32::from_be_bytes(*length) as usize);

@@ -38,24 +38,24 @@ pub(super) struct Anticipation {
 }
 
 impl Anticipation {
-    pub(super) fn send_arrived(&mut self, now: Instant) {
+    pub(super) fn record_send_arrival(&mut self, now: Instant) {
         self.next_send = self.last_send.replace(now).map(|last| now + (now - last));
         if self.waiting_until.take().is_some() {
             self.penalty /= 2;
         }
     }
 
-    pub(super) fn entry_begun(&mut self) {
+    pub(super) fn record_log_entry_proposed(&mut self) {
         self.waiting_until = None;
     }
 
-    pub(super) fn entry_ended(&mut self, took: Duration) {
+    pub(super) fn record_log_entry_latency(&mut self, took: Duration) {
         self.longest_wait = MAX_WAIT.min(took * WAIT_ENTRIES);
     }
 
     /// Decides whether a log entry that holds only leases and acks should wait for an expected send. Returns the time
     /// until which to wait, or `None` to propose the entry now.
-    pub(super) fn wait_until(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn deadline_for_expected_send(&mut self, now: Instant) -> Option<Instant> {
         match self.waiting_until {
             Some(until) if now < until => {}
             Some(_) => {
@@ -63,7 +63,7 @@ impl Anticipation {
                 self.penalty = MAX_PENALTY.min(4 * self.penalty + 2);
                 self.skipped_waits = self.penalty / 2;
             }
-            None if !self.expects_send(now) => {}
+            None if !self.is_next_send_expected_soon(now) => {}
             None if self.skipped_waits > 0 => self.skipped_waits -= 1,
             None => self.waiting_until = Some(now + self.longest_wait),
         }
@@ -71,7 +71,7 @@ impl Anticipation {
     }
 
     /// True if the predicted time of the next send is less than `longest_wait` away from `now`, in either direction.
-    fn expects_send(&self, now: Instant) -> bool {
+    fn is_next_send_expected_soon(&self, now: Instant) -> bool {
         self.next_send.is_some_and(|next| next.max(now) - next.min(now) < self.longest_wait)
     }
 }
@@ -86,33 +86,37 @@ mod tests {
     /// send's log entry completed.
     fn state_after_two_sends(interval: Duration, entry: Duration) -> (Anticipation, Instant) {
         let (mut anticipation, first) = (Anticipation::default(), Instant::now());
-        anticipation.send_arrived(first);
-        anticipation.send_arrived(first + interval);
-        anticipation.entry_ended(entry);
+        anticipation.record_send_arrival(first);
+        anticipation.record_send_arrival(first + interval);
+        anticipation.record_log_entry_latency(entry);
         (anticipation, first + interval + entry)
     }
 
     #[test]
     fn lease_command_is_delayed_when_a_send_is_expected_soon() {
         let (mut anticipation, now) = state_after_two_sends(6 * MS, 3 * MS);
-        assert_eq!(anticipation.wait_until(now), Some(now + 6 * MS));
-        assert_eq!(anticipation.wait_until(now + MS), Some(now + 6 * MS), "later commands do not extend the wait");
-        assert_eq!(anticipation.wait_until(now + 6 * MS), None);
+        assert_eq!(anticipation.deadline_for_expected_send(now), Some(now + 6 * MS));
+        assert_eq!(
+            anticipation.deadline_for_expected_send(now + MS),
+            Some(now + 6 * MS),
+            "later commands do not extend the wait"
+        );
+        assert_eq!(anticipation.deadline_for_expected_send(now + 6 * MS), None);
     }
 
     #[test]
     fn lease_command_is_not_delayed_when_sends_are_rare_or_have_stopped() {
-        assert_eq!(Anticipation::default().wait_until(Instant::now()), None);
+        assert_eq!(Anticipation::default().deadline_for_expected_send(Instant::now()), None);
         let (mut rare, now) = state_after_two_sends(50 * MS, 3 * MS);
-        assert_eq!(rare.wait_until(now), None);
+        assert_eq!(rare.deadline_for_expected_send(now), None);
         let (mut stopped, now) = state_after_two_sends(6 * MS, 3 * MS);
-        assert_eq!(stopped.wait_until(now + 50 * MS), None);
+        assert_eq!(stopped.deadline_for_expected_send(now + 50 * MS), None);
     }
 
     #[test]
     fn lease_command_is_delayed_by_at_most_max_wait_even_with_a_slow_disk() {
         let (mut anticipation, now) = state_after_two_sends(1_001 * MS, 1_000 * MS);
-        assert_eq!(anticipation.wait_until(now), Some(now + MAX_WAIT));
+        assert_eq!(anticipation.deadline_for_expected_send(now), Some(now + MAX_WAIT));
     }
 
     /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited for the
@@ -121,15 +125,15 @@ mod tests {
         let (mut anticipation, mut now) = state_after_two_sends(3 * MS, MS);
         let mut waits = 0;
         for _ in 0..1_000 {
-            if let Some(until) = anticipation.wait_until(now + MS / 2) {
+            if let Some(until) = anticipation.deadline_for_expected_send(now + MS / 2) {
                 waits += 1;
                 if is_in_vain(waits) {
-                    assert_eq!(anticipation.wait_until(until), None);
+                    assert_eq!(anticipation.deadline_for_expected_send(until), None);
                 }
             }
             now += 3 * MS;
-            anticipation.send_arrived(now - MS);
-            anticipation.entry_begun();
+            anticipation.record_send_arrival(now - MS);
+            anticipation.record_log_entry_proposed();
         }
         waits
     }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use conclave_document::Replica;
 use conclave_proto::v1;
-use conclave_room::{LocalHeader, Pairs, TableError, TableReads, read};
+use conclave_room::{DocumentCompactionState, Pairs, TableError, TableReads, read};
 use conclave_storage::{EngineView, Family, KeyRange, MemoryEngine};
 use conclave_types::{Clocks, DocumentNumber, GroupId, Revision, RoomUid};
 
@@ -35,7 +35,7 @@ struct Held<'a> {
 }
 
 impl Held<'_> {
-    fn header(&self, host: usize) -> Option<LocalHeader> {
+    fn header(&self, host: usize) -> Option<DocumentCompactionState> {
         read::local_header(&Tables(self.cluster.engine(host)), self.group, self.room, NUMBER).expect("readable")
     }
 
@@ -68,7 +68,7 @@ async fn compacted(cluster: &Cluster) -> (Held<'_>, Caller, Replica) {
 }
 
 /// Asserts that two texts are equal without printing them, because they are long.
-fn assert_same(reader: &Replica, author: &Replica, how: &str) {
+fn assert_same_document_text(reader: &Replica, author: &Replica, how: &str) {
     assert!(reader.text(TEXT) == author.text(TEXT), "{how}: the reader has another text");
 }
 
@@ -86,24 +86,24 @@ async fn after_compaction_readers_with_any_state_vector_get_the_same_text() {
     ada.push(NOTES, author.insert(TEXT, 0, "end").unwrap()).await.unwrap();
 
     ada.sync_replica(NOTES, &mut old).await;
-    assert_same(&old, &author, "by an old vector");
-    assert_same(&ada.read_document(NOTES).await, &author, "by no vector");
+    assert_same_document_text(&old, &author, "by an old vector");
+    assert_same_document_text(&ada.read_document(NOTES).await, &author, "by no vector");
     let mut present = replica(3);
     present.apply(&author.diff(&Clocks::new()).unwrap()).unwrap();
     ada.sync_replica(NOTES, &mut present).await;
-    assert_same(&present, &author, "by the newest vector");
+    assert_same_document_text(&present, &author, "by the newest vector");
 
     // Kill the leader. The new leader must serve the same text from its own compacted copy of the document.
     let (leader, term) = cluster.leader("lab").await;
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;
     let (ada, _) = cluster.retry_on_current_leader("lab", "ada", async |caller| caller.get_room("lab").await).await;
-    assert_same(&ada.read_document(NOTES).await, &author, "by no vector, at the next leader");
+    assert_same_document_text(&ada.read_document(NOTES).await, &author, "by no vector, at the next leader");
     let mut early = replica(4);
     early.apply(&replica(5).insert(TEXT, 0, "of its own ").unwrap()).unwrap();
     let live = ada.sync_replica(NOTES, &mut early).await;
     ada.push(NOTES, early.diff(&clocks(&live.state_vector)).unwrap()).await.unwrap();
-    assert_same(&ada.read_document(NOTES).await, &early, "with what was pushed onto the base");
+    assert_same_document_text(&ada.read_document(NOTES).await, &early, "with what was pushed onto the base");
 }
 
 #[tokio::test]
@@ -117,13 +117,13 @@ async fn reader_resuming_from_before_a_second_compaction_gets_the_full_document(
     }
     let newest = ada.push(NOTES, author.delete(TEXT, 0, 3).unwrap()).await.unwrap();
     ada.push(NOTES, author.insert(TEXT, 0, "end").unwrap()).await.unwrap();
-    assert_same(&ada.read_document(NOTES).await, &author, "by no vector");
+    assert_same_document_text(&ada.read_document(NOTES).await, &author, "by no vector");
 
     let mut since_the_beginning = ada.open_document(after(1)).await.unwrap();
     let mut reader = replica(4);
     since_the_beginning.until_live(&mut reader).await;
     assert!(since_the_beginning.states > 0);
-    assert_same(&reader, &author, "by a cursor from before what is kept");
+    assert_same_document_text(&reader, &author, "by a cursor from before what is kept");
 
     // `newest` is the revision of the text deletion above. A reader that resumes after `newest` receives only the
     // insertion of "end", not the full document.

@@ -13,7 +13,7 @@ const ELSEWHERE: &str = "rooms/lab/documents/notes/elsewhere";
 const EDITOR: u64 = 7_000;
 
 /// Calls [`lab`], then waits for the feature level at which rooms remember deleted and renamed documents.
-async fn lab_at_latest_feature_level() -> (Cluster, Caller) {
+async fn start_cluster_with_room_at_latest_feature_level() -> (Cluster, Caller) {
     let (cluster, ada) = lab().await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the newest feature level", is_newest).await;
@@ -29,7 +29,7 @@ impl Caller {
     }
 
     /// Opens a document as an editor that reconnects with a local copy.
-    async fn open_with_copy(&self, document: &str, copy: &Replica) -> Result<Opened, Status> {
+    async fn open_document_with_local_copy(&self, document: &str, copy: &Replica) -> Result<Opened, Status> {
         let state_vector = copy.state_vector();
         self.open_document(v1::OpenDocumentRequest { name: document.into(), state_vector, ..Default::default() }).await
     }
@@ -41,14 +41,14 @@ impl Caller {
     }
 }
 
-fn have_common_client(one: &Replica, other: &Replica) -> bool {
+fn share_a_yjs_client_id(one: &Replica, other: &Replica) -> bool {
     let other = other.clocks();
     one.clocks().keys().any(|client| other.contains_key(client))
 }
 
 #[tokio::test]
 async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
-    let (_cluster, ada) = lab_at_latest_feature_level().await;
+    let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     for (way, text) in [("deleted", "new"), ("renamed", "new"), ("replaced", "other new")] {
         let document = format!("rooms/lab/documents/{way}");
         let elsewhere = format!("{document}-elsewhere");
@@ -66,54 +66,58 @@ async fn new_document_at_a_path_is_edited_with_a_new_yjs_client_id() {
         ada.append_text(&document, "new").await;
         let present = ada.read_document(&document).await;
         assert_eq!(present.text(TEXT), text, "{way}");
-        assert!(!have_common_client(&copy, &present), "{way}: both documents have the same client");
-        assert_eq!(refusal(ada.open_with_copy(&document, &copy).await), ErrorReason::DocumentNotFound, "{way}");
+        assert!(!share_a_yjs_client_id(&copy, &present), "{way}: both documents have the same client");
+        assert_eq!(
+            refusal(ada.open_document_with_local_copy(&document, &copy).await),
+            ErrorReason::DocumentNotFound,
+            "{way}"
+        );
     }
 }
 
 #[tokio::test]
 async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
-    let (_cluster, ada) = lab_at_latest_feature_level().await;
+    let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     ada.append_text(NOTES, "old").await;
     let copy = ada.read_document(NOTES).await;
     ada.delete_room("lab").await.unwrap();
     ada.create_room("lab").await.unwrap();
     ada.append_text(NOTES, "new").await;
-    assert!(!have_common_client(&copy, &ada.read_document(NOTES).await));
+    assert!(!share_a_yjs_client_id(&copy, &ada.read_document(NOTES).await));
     // A background task removes the deleted room's data. The host recognises a copy of one of that room's documents
     // only after the removal. So poll until the host refuses the old copy.
     let refused = async {
-        while ada.open_with_copy(NOTES, &copy).await.is_ok() {
+        while ada.open_document_with_local_copy(NOTES, &copy).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(PATIENCE, refused).await.expect("the copy is never refused");
-    assert_eq!(refusal(ada.open_with_copy(NOTES, &copy).await), ErrorReason::DocumentNotFound);
+    assert_eq!(refusal(ada.open_document_with_local_copy(NOTES, &copy).await), ErrorReason::DocumentNotFound);
 }
 
 #[tokio::test]
 async fn a_copy_of_a_deleted_or_renamed_document_is_refused() {
-    let (_cluster, ada) = lab_at_latest_feature_level().await;
+    let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     let mut old = replica(EDITOR);
     ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
-    assert!(ada.open_with_copy(NOTES, &old).await.is_ok(), "it is there");
+    assert!(ada.open_document_with_local_copy(NOTES, &old).await.is_ok(), "it is there");
     ada.rename(NOTES, ELSEWHERE).await.unwrap();
-    assert_eq!(refusal(ada.open_with_copy(NOTES, &old).await), ErrorReason::DocumentNotFound);
-    assert!(ada.open_with_copy(ELSEWHERE, &old).await.is_ok(), "it has another name");
+    assert_eq!(refusal(ada.open_document_with_local_copy(NOTES, &old).await), ErrorReason::DocumentNotFound);
+    assert!(ada.open_document_with_local_copy(ELSEWHERE, &old).await.is_ok(), "it has another name");
     ada.delete_document(ELSEWHERE).await.unwrap();
-    assert_eq!(refusal(ada.open_with_copy(ELSEWHERE, &old).await), ErrorReason::DocumentNotFound);
+    assert_eq!(refusal(ada.open_document_with_local_copy(ELSEWHERE, &old).await), ErrorReason::DocumentNotFound);
     assert!(ada.list_paths(0, "").await.0.is_empty(), "no document is made for a copy");
 
     let mut new = replica(EDITOR + 1);
     ada.push(NOTES, new.insert(TEXT, 0, "new").unwrap()).await.unwrap();
-    assert_eq!(refusal(ada.open_with_copy(NOTES, &old).await), ErrorReason::DocumentNotFound);
-    assert!(ada.open_with_copy(NOTES, &new).await.is_ok());
+    assert_eq!(refusal(ada.open_document_with_local_copy(NOTES, &old).await), ErrorReason::DocumentNotFound);
+    assert!(ada.open_document_with_local_copy(NOTES, &new).await.is_ok());
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), "new");
 }
 
 #[tokio::test]
 async fn resuming_a_document_stream_is_refused_if_its_path_now_names_another_document() {
-    let (_cluster, ada) = lab_at_latest_feature_level().await;
+    let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     let (mut old, mut new) = (replica(EDITOR), replica(EDITOR + 1));
     let cursor = ada.push(NOTES, old.insert(TEXT, 0, "old").unwrap()).await.unwrap();
     ada.push(NOTES, old.insert(TEXT, 3, " text").unwrap()).await.unwrap();
@@ -139,7 +143,7 @@ async fn resuming_a_document_stream_is_refused_if_its_path_now_names_another_doc
 
 #[tokio::test]
 async fn pushing_old_content_recreates_a_deleted_document_only_if_create_is_true() {
-    let (_cluster, ada) = lab_at_latest_feature_level().await;
+    let (_cluster, ada) = start_cluster_with_room_at_latest_feature_level().await;
     let update = replica(EDITOR).insert(TEXT, 0, "old").unwrap();
     let request = v1::PushUpdateRequest { request_id: "first".into(), ..push_request(NOTES, update.clone()) };
     let push = async |request: &v1::PushUpdateRequest| -> Result<u64, Status> {

@@ -33,7 +33,7 @@ impl Caller {
     }
 }
 
-fn first_page(page_bytes: u32) -> v1::DescribeDocumentRequest {
+fn first_json_page_request(page_bytes: u32) -> v1::DescribeDocumentRequest {
     v1::DescribeDocumentRequest { name: NOTES.into(), page_bytes, ..Default::default() }
 }
 
@@ -59,17 +59,17 @@ async fn json_pages_show_one_revision_despite_concurrent_writes_and_reads() {
     ada.push(NOTES, author.insert(TEXT, 0, &"🌍é\n".repeat(1_000)).unwrap()).await.unwrap();
     let expected = ada.describe(NOTES).await.unwrap().json;
 
-    let mut request = first_page(1_024);
+    let mut request = first_json_page_request(1_024);
     let page = ada.read(request.clone()).await.unwrap();
     assert!(page.json.len() <= 1_024);
     request.page_token = page.next_page_token;
     ada.push(NOTES, author.insert(TEXT, 0, "later ").unwrap()).await.unwrap();
     // Start a second paged read. The second read evicts the JSON that the host cached for the first read.
-    let other = ada.read(first_page(2_048)).await.unwrap();
+    let other = ada.read(first_json_page_request(2_048)).await.unwrap();
     let (json, pages) = ada.read_remaining_pages(request, page.json).await;
     assert_eq!((json, pages), (expected, 7));
 
-    let request = v1::DescribeDocumentRequest { page_token: other.next_page_token, ..first_page(0) };
+    let request = v1::DescribeDocumentRequest { page_token: other.next_page_token, ..first_json_page_request(0) };
     let (json, pages) = ada.read_remaining_pages(request, other.json).await;
     assert_eq!((json, pages), (ada.describe(NOTES).await.unwrap().json, 1));
 }
@@ -84,9 +84,9 @@ async fn oversized_json_is_refused_with_a_hint_and_can_be_read_in_pages() {
     let refused = ada.describe(NOTES).await.unwrap_err();
     assert_eq!(metadata_of(&refused)["limit"], MAX_JSON_BYTES.to_string());
     assert!(refused.message().contains("page_bytes"), "{}", refused.message());
-    let page = ada.read(first_page(u32::MAX)).await.unwrap();
+    let page = ada.read(first_json_page_request(u32::MAX)).await.unwrap();
     assert!(page.json.len() == MAX_JSON_BYTES && page.encoded_len() <= STOCK_MESSAGE_BYTES);
-    let request = v1::DescribeDocumentRequest { page_token: page.next_page_token, ..first_page(u32::MAX) };
+    let request = v1::DescribeDocumentRequest { page_token: page.next_page_token, ..first_json_page_request(u32::MAX) };
     let (json, pages) = ada.read_remaining_pages(request, page.json).await;
     let json: Value = serde_json::from_str(&json).unwrap();
     assert_eq!((json[TEXT].as_str().map(str::len), pages), (Some(9 * 500_000), 1));

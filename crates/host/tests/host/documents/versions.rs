@@ -31,7 +31,7 @@ impl Caller {
         Ok(self.documents().delete_document_version(self.request(request)).await?.into_inner().revision)
     }
 
-    async fn json_at(&self, version: u64) -> Result<String, Status> {
+    async fn document_json_at_version(&self, version: u64) -> Result<String, Status> {
         let request = v1::DescribeDocumentRequest { name: NOTES.into(), version, ..Default::default() };
         Ok(self.documents().describe_document(self.request(request)).await?.into_inner().json)
     }
@@ -59,8 +59,8 @@ async fn version_keeps_the_content_from_when_it_was_saved() {
     assert_eq!(ada.create_labeled_version("draft", "s1").await.unwrap(), first, "made once");
     let second = ada.save("").await.unwrap();
 
-    assert_eq!(ada.json_at(first).await.unwrap(), r#"{"text":"the first draft"}"#);
-    assert_eq!(ada.json_at(second).await.unwrap(), ada.json_at(0).await.unwrap());
+    assert_eq!(ada.document_json_at_version(first).await.unwrap(), r#"{"text":"the first draft"}"#);
+    assert_eq!(ada.document_json_at_version(second).await.unwrap(), ada.document_json_at_version(0).await.unwrap());
     let versions = ada.versions().await;
     let told = |version: &v1::DocumentVersion| (version.version, version.label.clone(), version.author.clone());
     let expected = [(second, String::new(), "ada".to_owned()), (first, "draft".to_owned(), "ada".to_owned())];
@@ -74,7 +74,7 @@ async fn version_keeps_the_content_from_when_it_was_saved() {
     assert_eq!(ada.diff(second, 0).await.unwrap().texts, []);
 
     ada.delete_version(first).await.unwrap();
-    assert_eq!(refusal(ada.json_at(first).await), ErrorReason::VersionNotFound);
+    assert_eq!(refusal(ada.document_json_at_version(first).await), ErrorReason::VersionNotFound);
     assert_eq!(ada.versions().await.len(), 1);
 }
 
@@ -200,7 +200,10 @@ async fn document_versions_survive_the_loss_of_the_leader_that_created_them() {
     let (leader, _) = cluster.next_leader("lab", term).await;
     let ada = cluster.caller(leader, "ada").await;
     for (version, text) in &saved {
-        assert!(ada.json_at(*version).await.unwrap() == format!("{{\"text\":{text:?}}}"), "version {version}");
+        assert!(
+            ada.document_json_at_version(*version).await.unwrap() == format!("{{\"text\":{text:?}}}"),
+            "version {version}"
+        );
     }
     ada.restore(Target::Version(saved[0].0), "").await.unwrap();
     assert!(ada.read_document(NOTES).await.text(TEXT) == saved[0].1);
@@ -222,7 +225,7 @@ async fn edited_document_gets_an_automatic_version() {
     timeout(PATIENCE, waiting).await.expect("no version was made");
     let versions = ada.versions().await;
     assert!(versions.len() == 1 && versions[0].automatic && versions[0].author.is_empty(), "{versions:?}");
-    assert_eq!(ada.json_at(versions[0].version).await.unwrap(), r#"{"text":"kept"}"#);
+    assert_eq!(ada.document_json_at_version(versions[0].version).await.unwrap(), r#"{"text":"kept"}"#);
     let revision = ada.get_room("lab").await.unwrap().revision;
     assert_eq!(revision, versions[0].version, "nothing more is written for a document that nobody edits");
 }
@@ -246,7 +249,7 @@ async fn invalid_version_request_names_the_field() {
     for refused in [
         refusal(ada.delete_version(saved + 1).await),
         refusal(ada.diff(saved, saved + 1).await),
-        refusal(ada.json_at(saved - 1).await),
+        refusal(ada.document_json_at_version(saved - 1).await),
         refusal(ada.restore(Target::Version(saved + 1), "").await),
     ] {
         assert_eq!(refused, ErrorReason::VersionNotFound);
@@ -255,7 +258,7 @@ async fn invalid_version_request_names_the_field() {
     let sync = PathRights::Paths([GrantedPath { pattern: "*".into(), read_only: true }].into());
     let reader = ada.claiming(Claims { rights: Rights { sync, ..Default::default() }, ..cluster.claims("bob") });
     assert_eq!((reader.versions().await.len(), reader.diff(saved, 0).await.unwrap().patch.as_str()), (1, "[]"));
-    assert!(reader.json_at(saved).await.is_ok());
+    assert!(reader.document_json_at_version(saved).await.is_ok());
     for refused in [
         refusal(reader.save("").await),
         refusal(reader.delete_version(saved).await),

@@ -147,7 +147,7 @@ async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
     assert!(matches!(renamed.body, Some(Body::RenameDocument(_))), "{renamed:?}");
     own.ask(3, push("notes/done", author.insert(TEXT, 0, "x").unwrap()));
     let pushed = pushed(&mut own, 3).await;
-    let told = other.events_until(9, pushed).await;
+    let told = other.read_events_until_revision(9, pushed).await;
     let [renamed, updated] = &told[..] else { panic!("{told:?}") };
     let Some(Kind::DocumentChange(change)) = &renamed.kind else { panic!("{renamed:?}") };
     assert_eq!((change.kind(), change.document.as_str()), (Happened::Renamed, PLAN));
@@ -164,7 +164,7 @@ async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
             frame => assert_eq!((frame.reply_to, frame.subscription), (0, 1), "{frame:?}"),
         }
     };
-    let told = other.events_until(9, deleted).await;
+    let told = other.read_events_until_revision(9, deleted).await;
     let Some(Kind::DocumentChange(change)) = &told[0].kind else { panic!("{told:?}") };
     assert_eq!(change.kind(), Happened::Deleted);
     assert_eq!(other.ended(9).await, ErrorReason::DocumentNotFound);

@@ -16,7 +16,7 @@ async fn message_log_can_be_followed_from_any_revision() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut author = ada.begin("lab").await.unwrap();
-    let mut posted = author.post_many(1..=700, 1_000).await;
+    let mut posted = author.post_many_messages(1..=700, 1_000).await;
     let mut readers = Vec::new();
     for skipped in [0, 1, 350, 699, 700] {
         let mut reader = ada.begin("lab").await.unwrap();
@@ -26,9 +26,9 @@ async fn message_log_can_be_followed_from_any_revision() {
         assert_eq!(revisions(&events), posted[skipped..]);
         readers.push(reader);
     }
-    let more = author.post_many(701..=800, 10).await;
+    let more = author.post_many_messages(701..=800, 10).await;
     for mut reader in readers {
-        assert_eq!(revisions(&reader.events_until(7, *more.last().unwrap()).await), more);
+        assert_eq!(revisions(&reader.read_events_until_revision(7, *more.last().unwrap()).await), more);
     }
     posted.extend(more);
     let mut reader = ada.begin("lab").await.unwrap();
@@ -41,12 +41,12 @@ async fn session_does_not_receive_its_own_messages_live_or_from_storage() {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut own = ada.begin("lab").await.unwrap();
     let mut other = ada.begin("lab").await.unwrap();
-    own.post_many(1..=300, 10).await;
-    let theirs = other.post_many(1..=3, 10).await;
+    own.post_many_messages(1..=300, 10).await;
+    let theirs = other.post_many_messages(1..=3, 10).await;
     assert_eq!(revisions(&own.follow(301, 1, LOG, 0).await), theirs);
-    own.post_many(302..=310, 10).await;
-    let theirs = other.post_many(4..=6, 10).await;
-    assert_eq!(revisions(&own.events_until(1, *theirs.last().unwrap()).await), theirs);
+    own.post_many_messages(302..=310, 10).await;
+    let theirs = other.post_many_messages(4..=6, 10).await;
+    assert_eq!(revisions(&own.read_events_until_revision(1, *theirs.last().unwrap()).await), theirs);
 }
 
 #[tokio::test]
@@ -58,7 +58,7 @@ async fn event_arrives_before_any_reply_with_the_same_revision() {
     own.follow(1, 1, LOG, 0).await;
     own.follow(2, 2, LAB, 0).await;
     const POSTS: u64 = 400;
-    let others = tokio::spawn(async move { other.post_many(1..=POSTS, 3_500).await });
+    let others = tokio::spawn(async move { other.post_many_messages(1..=POSTS, 3_500).await });
     for sequence in 3..3 + POSTS {
         // Make every eighth frame a read. A read creates no revision, so its reply can have the same revision as the
         // latest write.
@@ -94,15 +94,15 @@ async fn reply_is_sent_after_earlier_events_even_if_the_client_reads_slowly() {
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
     own.follow(1, 1, LOG, 0).await;
     // Post more data than the connection can buffer, but less than the host's in-memory buffer of recent events holds.
-    let others = other.post_many(1..=900, 3_500).await;
+    let others = other.post_many_messages(1..=900, 3_500).await;
     own.ask(2, post("mine"));
     // Do not read from the subscriber's session `own` yet. Use a separate session to wait until the host has applied
     // the message that `own` posted.
     let mut reader = ada.begin("lab").await.unwrap();
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.is_empty() {
-        reader.events_until(1, others.last().unwrap() + 1).await;
+        reader.read_events_until_revision(1, others.last().unwrap() + 1).await;
     }
-    assert_eq!(revisions(&own.events_until(1, *others.last().unwrap()).await), others);
+    assert_eq!(revisions(&own.read_events_until_revision(1, *others.last().unwrap()).await), others);
     assert!(own.posted(2).await > *others.last().unwrap());
 }
 
@@ -111,10 +111,10 @@ async fn reply_to_a_retried_frame_is_sent_after_earlier_events_of_resumed_subscr
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let [mut own, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
-    let others = other.post_many(1..=900, 3_500).await;
+    let others = other.post_many_messages(1..=900, 3_500).await;
     own.ask(1, post("mine"));
     let revision = own.posted(1).await;
-    let later = other.post_many(901..=910, 10).await;
+    let later = other.post_many_messages(901..=910, 10).await;
 
     // Resume the session and resend the post. A gateway does the same when its connection to the host breaks before the
     // reply arrives.
@@ -165,7 +165,7 @@ async fn slow_client_gets_missed_events_before_the_reply_to_its_next_request() {
     let [mut session, mut other] = [ada.begin("lab").await.unwrap(), ada.begin("lab").await.unwrap()];
     // Post more messages than the host queues for sending to one session. The replies to the frames below must then
     // wait until the client reads the earlier events.
-    let others = other.post_many(1..=900, 3_500).await;
+    let others = other.post_many_messages(1..=900, 3_500).await;
     session.ask_for_subscription(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
@@ -175,7 +175,7 @@ async fn slow_client_gets_missed_events_before_the_reply_to_its_next_request() {
     let mut reader = ada.begin("lab").await.unwrap();
     let upto = others.last().unwrap() + 2;
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.len() < 2 {
-        reader.events_until(1, upto).await;
+        reader.read_events_until_revision(1, upto).await;
     }
     let mut seen = Vec::new();
     while seen.len() < others.len() {
@@ -273,10 +273,10 @@ async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     let (leader, term, ada) = cluster.with_room("lab", "ada").await;
     let mut author = ada.begin("lab").await.unwrap();
     let mut reader = ada.begin("lab").await.unwrap();
-    let mut posted = author.post_many(1..=100, 100).await;
+    let mut posted = author.post_many_messages(1..=100, 100).await;
     let mut seen = revisions(&reader.follow(1, 1, LOG, 0).await);
-    posted.extend(author.post_many(101..=150, 100).await);
-    seen.extend(revisions(&reader.events_until(1, posted[120]).await));
+    posted.extend(author.post_many_messages(101..=150, 100).await);
+    seen.extend(revisions(&reader.read_events_until_revision(1, posted[120]).await));
 
     cluster.kill(leader).await;
     cluster.next_leader("lab", term).await;

@@ -120,8 +120,8 @@ pub async fn watched(ada: &Caller, after: u64) -> (Vec<v1::Event>, u64) {
     }
 }
 
-async fn live_transcript(mut reader: Stream, upto: u64) -> Vec<v1::Event> {
-    reader.events_until(1, upto).await
+async fn read_live_events_up_to_revision(mut reader: Stream, upto: u64) -> Vec<v1::Event> {
+    reader.read_events_until_revision(1, upto).await
 }
 
 /// Returns a seeded pseudo-random generator of numbers below a given bound.
@@ -141,7 +141,7 @@ async fn stored_room_history_matches_live_events_from_any_revision() {
         reader.follow(1, 1, LAB, 0).await;
         let revisions = act(ada.begin("lab").await.unwrap(), random(seed)).await;
         let last = *revisions.last().unwrap();
-        let live = live_transcript(reader, last).await;
+        let live = read_live_events_up_to_revision(reader, last).await;
         assert!(live.is_sorted_by_key(|event| event.revision));
 
         for from in [0, 1, STEPS as usize / 3, STEPS as usize / 2, STEPS as usize - 2] {
@@ -203,7 +203,7 @@ async fn watcher_sees_a_private_document_in_full_only_once_renamed_to_a_permitte
         session.ask(sequence, asked);
         last = session.next().await.unwrap().revision;
     }
-    let told = live.events_until(1, last).await;
+    let told = live.read_events_until_revision(1, last).await;
     let stored = watched(&guest, 0).await.0;
     let mut replica = [Replica::new(YjsClient(8)), Replica::new(YjsClient(9))];
     for (events, replica) in [told, stored].into_iter().zip(&mut replica) {

@@ -24,7 +24,7 @@ async fn slow_subscriber_gets_every_event_once_and_blocks_no_other_client() {
         stream.follow(1, 1, LOG, 0).await;
         stream.follow(2, 2, LAB, 0).await;
     }
-    let author = tokio::spawn(async move { author.post_many(1..=MANY, BODY_BYTES).await });
+    let author = tokio::spawn(async move { author.post_many_messages(1..=MANY, BODY_BYTES).await });
     let (mut log, mut room) = (Vec::new(), Vec::new());
     read_revisions_of_both_subscriptions(&mut quick, MANY as usize, &mut log, &mut room).await;
     let posted = timeout(PATIENCE, author).await.expect("the author is blocked").unwrap();
@@ -69,7 +69,7 @@ async fn messages_removed_by_retention_are_reported_as_a_gap() {
     assert_eq!(room.message_retention.unwrap().max_messages, 10);
 
     let mut author = ada.begin("lab").await.unwrap();
-    let posted = author.post_many(1..=50, 10).await;
+    let posted = author.post_many_messages(1..=50, 10).await;
     cluster.clock(leader).advance(Duration::from_secs(5));
     let look = async {
         loop {

@@ -14,9 +14,11 @@ use crate::cluster::eventually;
 
 const WORKER: &str = "worker";
 
-/// Creates a queue as [`with_queue`] does, and waits until the cluster uses the latest feature level.
-async fn queue_with_max_attempts(max_attempts: u32) -> (Cluster, Caller) {
-    let (cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() }).await;
+/// Creates a queue as [`start_cluster_with_queue_settings`] does, and waits until the cluster uses the latest feature level.
+async fn start_cluster_with_queue_max_attempts(max_attempts: u32) -> (Cluster, Caller) {
+    let (cluster, ada) =
+        start_cluster_with_queue_settings(v1::QueueSettings { max_attempts: Some(max_attempts), ..default_settings() })
+            .await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the newest feature level", is_newest).await;
     (cluster, ada)
@@ -81,13 +83,13 @@ impl Caller {
 
     /// Returns the body and attempts of each dead letter.
     async fn dead(&self) -> Vec<(String, u32)> {
-        let letters = self.receive(receive_request_for_up_to(DEAD, 100)).await.unwrap();
+        let letters = self.receive(receive_request_with_max_items(DEAD, 100)).await.unwrap();
         let attempts = letters.iter().map(|letter| letter.dead_letter.as_ref().unwrap().attempts);
         bodies(&letters).into_iter().map(str::to_owned).zip(attempts).collect()
     }
 
     /// Waits until `count` receivers and consumers wait for items.
-    async fn until_waiting(&self, count: u32) {
+    async fn wait_for_waiting_receiver_count(&self, count: u32) {
         let waits = async { while self.stats(JOBS).await.unwrap().waiting_receivers != count {} };
         timeout(PATIENCE, waits).await.expect("the number of waiting receivers");
     }
@@ -95,7 +97,7 @@ impl Caller {
 
 #[tokio::test]
 async fn poison_item_is_dead_lettered_and_the_rest_processed_by_a_one_at_a_time_worker() {
-    let (_cluster, ada) = queue_with_max_attempts(3).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(3).await;
     ada.send(batch(JOBS, ["one", "deadly", "two", "three"].map(item).to_vec())).await.unwrap();
     let (done, crashes) = ada.process_queue_until_empty(1).await;
     assert_eq!(done, ["one", "two", "three"]);
@@ -105,7 +107,7 @@ async fn poison_item_is_dead_lettered_and_the_rest_processed_by_a_one_at_a_time_
 
 #[tokio::test]
 async fn only_items_that_crash_the_worker_are_dead_lettered() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     let all = ["1", "2", "deadly 3", "4", "5", "6", "7", "deadly 8", "9", "10"];
     ada.send(batch(JOBS, all.map(item).to_vec())).await.unwrap();
     let (mut done, crashes) = ada.process_queue_until_empty(10).await;
@@ -121,7 +123,7 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
 
 #[tokio::test]
 async fn items_of_a_group_stay_in_order_across_worker_crashes() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     let all = [("a", "deadly a"), ("a", "a2"), ("b", "b1"), ("b", "b2"), ("a", "a3"), ("b", "b3")];
     ada.send(batch(JOBS, all.map(|(group, body)| item_in_group(group, body)).to_vec())).await.unwrap();
     let (done, _) = ada.process_queue_until_empty(10).await;
@@ -135,7 +137,7 @@ async fn items_of_a_group_stay_in_order_across_worker_crashes() {
 
 #[tokio::test]
 async fn crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_it() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("deadly")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     assert_eq!(ids(&first.take(1).await), [(1, 1)]);
@@ -150,7 +152,7 @@ async fn crash_counts_as_a_failed_attempt_only_if_the_gateway_reports_it() {
 
 #[tokio::test]
 async fn late_disconnect_report_of_an_older_stream_is_ignored() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut first = ada.start_worker("first", 1).await;
     first.take(1).await;
@@ -162,7 +164,7 @@ async fn late_disconnect_report_of_an_older_stream_is_ignored() {
 
 #[tokio::test]
 async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
-    let (mut cluster, ada) = queue_with_max_attempts(1).await;
+    let (mut cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let taken = ada.start_worker("1f", 3).await.take(3).await;
     for _ in 0..2 {
@@ -179,22 +181,22 @@ async fn host_restart_does_not_count_as_a_failed_delivery_attempt() {
 
 #[tokio::test]
 async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_session() {
-    let (_cluster, ada) = queue_with_max_attempts(2).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe(WORKER, 2)).await;
     assert_eq!(ids(&session.delivered(1, 1).await), [(1, 1)]);
-    ada.until_waiting(1).await;
+    ada.wait_for_waiting_receiver_count(1).await;
     let token = session.token().clone();
     session.reset();
-    ada.until_waiting(0).await;
+    ada.wait_for_waiting_receiver_count(0).await;
 
     let mut resumed = ada.resume("lab", &token, 1).await.unwrap();
     resumed.ask_for_subscription(0, 1, Asked::Subscribe(subscribe(WORKER, 2)));
     assert_eq!(ids(&resumed.held(1).await), [(1, 1)]);
-    ada.until_waiting(1).await;
+    ada.wait_for_waiting_receiver_count(1).await;
     resumed.reset();
-    ada.until_waiting(0).await;
+    ada.wait_for_waiting_receiver_count(0).await;
 
     let mut another = ada.begin("lab").await.unwrap();
     assert!(another.begin_consuming(1, 1, subscribe(WORKER, 2)).await.is_empty());
@@ -203,13 +205,13 @@ async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_
 
 #[tokio::test]
 async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once_receive() {
-    let (_cluster, ada) = queue_with_max_attempts(2).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(2).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let both = v1::ReceiveItemsRequest { max_items: 2, ..receive_request(JOBS, NO_WAIT, SHORT_LEASE) };
     assert_eq!(ada.receive(both).await.unwrap().len(), 2);
     let take = v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request(JOBS, LONG, SHORT_LEASE) };
     let lease = async {
-        ada.until_waiting(1).await;
+        ada.wait_for_waiting_receiver_count(1).await;
         // When both leases expire, the host suspects both items of having crashed their consumer. The suspicion lasts
         // 20 seconds. The shorter timeout here ensures that the item is delivered while it is still suspected.
         timeout(Duration::from_secs(10), ada.receive(receive_request(JOBS, LONG, LONG_LEASE))).await
@@ -222,7 +224,7 @@ async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once
 
 #[tokio::test]
 async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_attempt() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     // The host counts leases that expire within half a lease duration of each other as one crash. Use a long lease, so
     // that all three expiries fall within that interval.
@@ -244,16 +246,16 @@ async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_a
 
 #[tokio::test]
 async fn receive_with_the_restarted_flag_marks_the_consumers_earlier_deliveries_as_failed() {
-    let (_cluster, ada) = queue_with_max_attempts(1).await;
+    let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    ada.receive_one_as(WORKER).await;
-    ada.receive_one_as(WORKER).await;
-    ada.receive_one_as("another").await;
+    ada.receive_one_item_as_consumer(WORKER).await;
+    ada.receive_one_item_as_consumer(WORKER).await;
+    ada.receive_one_item_as_consumer("another").await;
     let anew = || v1::ReceiveItemsRequest { restarted: true, ..by(WORKER, receive_request(JOBS, NO_WAIT, LONG_LEASE)) };
     let again = ada.receive(anew()).await.unwrap();
     assert_eq!(ids(&again), [(1, 2)], "items of a shared loss are delivered one at a time");
     ada.ack_all(&again).await;
-    assert_eq!(ids(&ada.receive_one_as(WORKER).await), [(2, 2)]);
+    assert_eq!(ids(&ada.receive_one_item_as_consumer(WORKER).await), [(2, 2)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 2, "the other consumer keeps its delivery");
     for wrong in [
         v1::ReceiveItemsRequest { consumer: String::new(), ..anew() },

@@ -61,7 +61,7 @@ impl Stream {
 
 #[tokio::test]
 async fn delivery_stream_receives_items_as_they_are_sent() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", 0)).await.unwrap();
     assert!(consuming.held.is_empty());
@@ -83,7 +83,7 @@ async fn delivery_stream_receives_items_as_they_are_sent() {
 #[tokio::test]
 async fn consumer_never_holds_more_unacked_deliveries_than_it_asked_for() {
     const WINDOW: usize = 4;
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 40])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", WINDOW as u32)).await.unwrap();
     let (mut held, mut seen) = (Vec::new(), 0);
@@ -102,7 +102,7 @@ async fn consumer_never_holds_more_unacked_deliveries_than_it_asked_for() {
 
 #[tokio::test]
 async fn nack_or_lease_expiry_lets_a_full_consumer_receive_another_item() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
     let mut consuming = ada.consume(v1::ConsumeItemsRequest { lease, ..consume("worker", 1) }).await.unwrap();
@@ -115,7 +115,7 @@ async fn nack_or_lease_expiry_lets_a_full_consumer_receive_another_item() {
 
 #[tokio::test]
 async fn credit_frame_lets_a_subscription_hold_more_deliveries() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     assert!(session.begin_consuming(1, 3, subscribe("worker", 1)).await.is_empty());
@@ -134,7 +134,7 @@ async fn credit_frame_lets_a_subscription_hold_more_deliveries() {
 
 #[tokio::test]
 async fn flow_control_credit_sent_right_after_subscribe_is_not_lost() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.ask_for_subscription(1, 3, Asked::Subscribe(subscribe("worker", 1)));
@@ -152,7 +152,7 @@ async fn flow_control_credit_sent_right_after_subscribe_is_not_lost() {
 
 #[tokio::test]
 async fn session_can_consume_and_ack_items_that_it_sent_itself() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 1)).await;
     for number in 1..=20 {
@@ -178,7 +178,7 @@ async fn session_can_consume_and_ack_items_that_it_sent_itself() {
 
 #[tokio::test]
 async fn reconnecting_consumer_gets_its_unacked_deliveries_again_under_the_same_lease() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut first = ada.consume(consume("worker", 3)).await.unwrap();
     let taken = first.take(3).await;
@@ -204,7 +204,7 @@ async fn reconnecting_consumer_gets_its_unacked_deliveries_again_under_the_same_
 #[tokio::test]
 async fn large_unacked_deliveries_are_resent_in_several_batches_on_reconnect() {
     const ITEM_BYTES: usize = 200 << 10;
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     for _ in 0..5 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(ITEM_BYTES)); 2])).await.unwrap();
     }
@@ -249,13 +249,13 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
 
 #[tokio::test]
 async fn deliveries_stay_leased_until_expiry_after_their_stream_closes() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let lease = Some(SHORT_LEASE.try_into().unwrap());
     let mut consuming = ada.consume(v1::ConsumeItemsRequest { lease, ..consume("worker", 2) }).await.unwrap();
     consuming.take(2).await;
     drop(consuming);
-    assert_eq!(ids(&ada.receive_one_as("another").await), [(3, 1)]);
+    assert_eq!(ids(&ada.receive_one_item_as_consumer("another").await), [(3, 1)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 3);
     let back = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!(back[0].id.unwrap().attempt, 2);
@@ -267,7 +267,7 @@ async fn deliveries_stay_leased_until_expiry_after_their_stream_closes() {
 async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
     const ROUNDS: u64 = 20;
     const BUSY: usize = 8;
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let settings =
         v1::QueueSettings { max_items: Some(10), overflow: Some(Overflow::DropOldest.into()), ..default_settings() };
     ada.create_queue(OTHER, settings).await.unwrap();
@@ -303,7 +303,7 @@ async fn repeatedly_reconnecting_consumer_misses_no_delivery() {
 #[tokio::test]
 async fn waiting_consumers_receive_items_round_robin() {
     const ITEMS: usize = 60;
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let (taken, mut counts) = tokio::sync::mpsc::channel(ITEMS);
     for name in ["one", "two", "three"] {
         let mut consuming = ada.consume(consume(name, 100)).await.unwrap();
@@ -327,7 +327,7 @@ async fn waiting_consumers_receive_items_round_robin() {
 
 #[tokio::test]
 async fn consumer_at_its_delivery_limit_does_not_block_other_consumers() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let held = full.take(1).await;
@@ -344,29 +344,32 @@ async fn consumer_at_its_delivery_limit_does_not_block_other_consumers() {
 
 #[tokio::test]
 async fn paused_queue_delivers_nothing_to_streams_until_resumed() {
-    let (_cluster, ada) =
-        with_queue(v1::QueueSettings { state: Some(State::Paused.into()), ..default_settings() }).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(v1::QueueSettings {
+        state: Some(State::Paused.into()),
+        ..default_settings()
+    })
+    .await;
     let mut consuming = ada.consume(consume("worker", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ada.queue(JOBS).await.unwrap().leased_count, 0);
-    ada.set_state(State::Active).await;
+    ada.set_jobs_queue_state(State::Active).await;
     assert_eq!(ids(&consuming.next().await), [(1, 1)]);
 }
 
 #[tokio::test]
 async fn unsubscribed_consumer_leases_no_more_items() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 10)).await;
     session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    assert_eq!(ids(&ada.receive_one_as("another").await), [(1, 1)]);
+    assert_eq!(ids(&ada.receive_one_item_as_consumer("another").await), [(1, 1)]);
 }
 
 #[tokio::test]
 async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut idle = ada.consume(consume("idle", 10)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     idle.take(1).await;
@@ -401,7 +404,7 @@ async fn losing_leadership_ends_delivery_streams_with_not_leader() {
 
 #[tokio::test]
 async fn invalid_or_unauthorized_consume_request_is_refused() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let refused = async |caller: &Caller, request: v1::ConsumeItemsRequest| refusal(caller.consume(request).await);
     assert_eq!(refused(&ada, consume("worker", 1_001)).await, ErrorReason::FieldInvalid);
     assert_eq!(refused(&ada, consume("a/b", 1)).await, ErrorReason::NameInvalid);

@@ -16,22 +16,22 @@ fn delivery_history(dead: &v1::DeadLetter) -> Vec<(u32, &str, Kind, &str)> {
 
 #[tokio::test]
 async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let headers = [("colour".to_owned(), "green".to_owned())].into();
     let poison = v1::NewItem { headers, priority: 7, ..item_in_group("g", "poison") };
     ada.send(batch(JOBS, vec![item("first"), poison.clone()])).await.unwrap();
-    let first = ada.receive_one_as("one").await;
+    let first = ada.receive_one_item_as_consumer("one").await;
     let nacked = v1::NackDeliveriesRequest { reason: "bad weather".into(), ..nack(&first) };
     ada.nack(nacked).await.unwrap();
     let held = ada.receive(by("two", receive_request(JOBS, NO_WAIT, SHORT_LEASE))).await.unwrap();
     assert_eq!(ids(&held), [(2, 2)]);
-    let other = ada.receive_one_as("two").await;
+    let other = ada.receive_one_item_as_consumer("two").await;
     assert_eq!(bodies(&other), ["first"]);
     let last = ada.receive(by("three", receive_request(JOBS, LONG, LONG_LEASE))).await.unwrap();
     assert_eq!(ids(&last), [(2, 3)]);
     assert_eq!(ada.nack(reject(&last, "no use")).await.unwrap(), [AckResult::Acked]);
 
-    let dead = ada.receive(receive_request_for_up_to(DEAD, 10)).await.unwrap();
+    let dead = ada.receive(receive_request_with_max_items(DEAD, 10)).await.unwrap();
     assert_eq!((bodies(&dead), &dead[0].headers), (vec!["poison"], &poison.headers));
     assert_eq!((dead[0].priority, dead[0].group.as_str(), dead[0].sender.as_str()), (7, "", "ada"));
     let letter = dead[0].dead_letter.as_ref().unwrap();
@@ -52,18 +52,18 @@ async fn rejected_item_is_dead_lettered_with_its_delivery_history() {
 async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
     let settings =
         v1::QueueSettings { max_attempts: Some(2), dead_letter_queue: Some("grave".into()), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     let grave = "rooms/lab/queues/grave";
     ada.send(batch(JOBS, vec![item("poison"), item("work")])).await.unwrap();
     for attempt in 1..=2 {
-        let taken = ada.receive_one_as("ada").await;
+        let taken = ada.receive_one_item_as_consumer("ada").await;
         assert_eq!(ids(&taken), [(1, attempt)]);
         ada.nack(nack(&taken)).await.unwrap();
     }
-    let work = ada.receive_one_as("ada").await;
+    let work = ada.receive_one_item_as_consumer("ada").await;
     assert_eq!(bodies(&work), ["work"], "the rest is not blocked");
     for attempt in 1..=20 {
-        let dead = ada.receive(receive_request_for_up_to(grave, 10)).await.unwrap();
+        let dead = ada.receive(receive_request_with_max_items(grave, 10)).await.unwrap();
         assert_eq!((ids(&dead), bodies(&dead)), (vec![(1, attempt)], vec!["poison"]));
         let letter = dead[0].dead_letter.as_ref().unwrap();
         assert_eq!((letter.reason(), letter.attempts), (Reason::TooManyAttempts, 2));
@@ -77,13 +77,13 @@ async fn item_is_dead_lettered_after_max_attempts_and_only_once() {
 #[tokio::test]
 async fn dead_letter_lists_only_its_most_recent_failures() {
     let settings = v1::QueueSettings { max_attempts: Some(12), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
     for attempt in 1..=12 {
-        let taken = ada.receive_one_as("ada").await;
+        let taken = ada.receive_one_item_as_consumer("ada").await;
         ada.nack(v1::NackDeliveriesRequest { reason: attempt.to_string(), ..nack(&taken) }).await.unwrap();
     }
-    let dead = ada.receive(receive_request_for_up_to(DEAD, 1)).await.unwrap();
+    let dead = ada.receive(receive_request_with_max_items(DEAD, 1)).await.unwrap();
     let letter = dead[0].dead_letter.as_ref().unwrap();
     let expected: Vec<_> = (5..=12).map(|attempt| (attempt, attempt.to_string())).collect();
     let told: Vec<_> = letter.failures.iter().map(|failure| (failure.attempt, failure.reason.clone())).collect();
@@ -92,20 +92,20 @@ async fn dead_letter_lists_only_its_most_recent_failures() {
 
 #[tokio::test]
 async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.create_queue(OTHER, v1::QueueSettings { dead_letter_queue: Some("jobs.dead".into()), ..default_settings() })
         .await
         .unwrap();
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
         ada.send(batch(queue, vec![item_in_group("g", body)])).await.unwrap();
-        let taken = ada.receive(receive_request_for_up_to(queue, 1)).await.unwrap();
+        let taken = ada.receive(receive_request_with_max_items(queue, 1)).await.unwrap();
         let rejected = v1::NackDeliveriesRequest { parent: queue.into(), ..reject(&taken, "no use") };
         assert_eq!(ada.nack(rejected).await.unwrap(), [AckResult::Acked]);
     }
     let moved = ada.move_items(DEAD, "").await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (2, 0));
     for (queue, body) in [(JOBS, "of jobs"), (OTHER, "of other")] {
-        let back = ada.receive(receive_request_for_up_to(queue, 10)).await.unwrap();
+        let back = ada.receive(receive_request_with_max_items(queue, 10)).await.unwrap();
         assert_eq!((ids(&back), bodies(&back)), (vec![(2, 1)], vec![body]));
         assert_eq!((&back[0].dead_letter, back[0].group.as_str()), (&None, "g"));
     }
@@ -117,17 +117,17 @@ async fn moved_dead_letters_return_to_their_source_queue_for_new_attempts() {
     assert_eq!(refusal(ada.move_items(JOBS, JOBS).await), ErrorReason::FieldInvalid);
     let moved = ada.move_items(JOBS, OTHER).await.unwrap();
     assert_eq!((moved.moved_count, moved.remaining_count), (1, 0));
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(OTHER, 10)).await.unwrap()), ["alive"]);
+    assert_eq!(bodies(&ada.receive(receive_request_with_max_items(OTHER, 10)).await.unwrap()), ["alive"]);
 }
 
 #[tokio::test]
 async fn dead_lettering_wakes_a_receiver_of_the_dead_letter_queue() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(DEAD, LONG, LONG_LEASE));
     waiting.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("poison")])).await.unwrap();
-    let taken = ada.receive_one_as("ada").await;
+    let taken = ada.receive_one_item_as_consumer("ada").await;
     ada.nack(reject(&taken, "no use")).await.unwrap();
     assert_eq!(bodies(&waiting.received(1).await), ["poison"]);
     // A receiver on the source queue is woken when the dead letter is moved back.
@@ -152,7 +152,7 @@ async fn leased_dead_letters(ada: &Caller) -> Vec<v1::Delivery> {
 
 #[tokio::test]
 async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let own = || Queues::Only(["jobs".parse().unwrap()].into());
     let rights = Rights { queues: QueueRights { send: own(), receive: own(), list: true }, ..Rights::default() };
     let guest = ada.claiming(Claims { rights, ..cluster.claims("guest") });
@@ -169,8 +169,8 @@ async fn setting_a_dead_letter_queue_requires_permission_to_send_to_it() {
     // The guest has no permission to send to the default dead-letter queue. The host must still move an item there when
     // the guest nacks the item too often.
     guest.send(batch(JOBS, vec![item("poison")])).await.unwrap();
-    let taken = guest.receive_one_as("guest").await;
+    let taken = guest.receive_one_item_as_consumer("guest").await;
     guest.nack(nack(&taken)).await.unwrap();
-    assert_eq!(refusal(guest.receive(receive_request_for_up_to(DEAD, 1)).await), ErrorReason::ScopeMissing);
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(DEAD, 1)).await.unwrap()), ["poison"]);
+    assert_eq!(refusal(guest.receive(receive_request_with_max_items(DEAD, 1)).await), ErrorReason::ScopeMissing);
+    assert_eq!(bodies(&ada.receive(receive_request_with_max_items(DEAD, 1)).await.unwrap()), ["poison"]);
 }

@@ -17,42 +17,42 @@ async fn waiting(caller: &Caller) -> Stream {
 
 #[tokio::test]
 async fn paused_queue_accepts_sends_but_delivers_nothing_until_resumed() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("before")])).await.unwrap();
-    let held = ada.receive_one_as("ada").await;
-    ada.set_state(State::Paused).await;
+    let held = ada.receive_one_item_as_consumer("ada").await;
+    ada.set_jobs_queue_state(State::Paused).await;
     let mut waiting = waiting(&ada).await;
     ada.send(batch(JOBS, vec![item("meanwhile")])).await.unwrap();
     ada.nack(nack(&held)).await.unwrap();
     assert!(ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap().is_empty());
     waiting.settle(3, JOBS).await;
-    ada.set_state(State::Active).await;
+    ada.set_jobs_queue_state(State::Active).await;
     assert_eq!(bodies(&waiting.received(1).await), ["before"]);
-    assert_eq!(bodies(&ada.receive_one_as("ada").await), ["meanwhile"]);
+    assert_eq!(bodies(&ada.receive_one_item_as_consumer("ada").await), ["meanwhile"]);
 }
 
 #[tokio::test]
 async fn closed_queue_refuses_sends_but_accepts_acks() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("held"), item("waits")])).await.unwrap();
-    let held = ada.receive_one_as("ada").await;
-    ada.set_state(State::Closed).await;
+    let held = ada.receive_one_item_as_consumer("ada").await;
+    ada.set_jobs_queue_state(State::Closed).await;
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("late")])).await), ErrorReason::QueueClosed);
     assert!(ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap().is_empty());
     let mut waiting = waiting(&ada).await;
     ada.ack_all(&held).await;
     waiting.settle(3, JOBS).await;
-    ada.set_state(State::Active).await;
+    ada.set_jobs_queue_state(State::Active).await;
     assert_eq!(bodies(&waiting.received(1).await), ["waits"]);
 }
 
 #[tokio::test]
 async fn consumer_at_its_delivery_limit_gets_no_item_until_it_acks_one() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
-    let (cluster, ada) = with_queue(settings).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(settings).await;
     let bob = ada.claiming(cluster.claims("bob"));
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
-    let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
+    let held = ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
     // Ada starts to wait before Bob. Ada already holds the maximum number of deliveries per consumer, so Bob must get
     // the next item.
@@ -72,7 +72,7 @@ async fn consumer_at_its_delivery_limit_gets_no_item_until_it_acks_one() {
 #[tokio::test]
 async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     ada.send(batch(JOBS, vec![item("one")])).await.unwrap();
     let held = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1)]);
@@ -82,36 +82,38 @@ async fn lease_expiry_lets_a_consumer_at_its_limit_receive_again() {
 
 #[tokio::test]
 async fn receivers_wait_at_the_max_in_flight_limit_until_deliveries_are_acked() {
-    let (_cluster, ada) = with_queue(v1::QueueSettings { max_in_flight: Some(2), ..default_settings() }).await;
+    let (_cluster, ada) =
+        start_cluster_with_queue_settings(v1::QueueSettings { max_in_flight: Some(2), ..default_settings() }).await;
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
-    let held = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
+    let held = ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap();
     assert_eq!(ids(&held), [(1, 1), (2, 1)]);
-    assert!(ada.receive(by("another", receive_request_for_up_to(JOBS, 10))).await.unwrap().is_empty());
+    assert!(ada.receive(by("another", receive_request_with_max_items(JOBS, 10))).await.unwrap().is_empty());
     let (mut first, mut second) = (waiting(&ada).await, waiting(&ada).await);
     ada.ack_all(&held).await;
     assert_eq!(ids(&first.received(1).await), [(3, 1)]);
     assert_eq!(ids(&second.received(1).await), [(4, 1)]);
     ada.update_queue(JOBS, v1::QueueSettings { max_in_flight: Some(3), ..default_settings() }).await.unwrap();
-    assert_eq!(ids(&ada.receive_one_as("another").await), [(5, 1)]);
+    assert_eq!(ids(&ada.receive_one_item_as_consumer("another").await), [(5, 1)]);
 }
 
 /// Like a default gRPC client, the test client rejects any response larger than 4 MiB.
 #[tokio::test]
 async fn largest_possible_receive_response_fits_the_default_grpc_message_limit() {
     const RECEIVED_AT_ONCE: usize = 128;
-    let (_cluster, ada) = with_queue(v1::QueueSettings { max_attempts: Some(8), ..default_settings() }).await;
+    let (_cluster, ada) =
+        start_cluster_with_queue_settings(v1::QueueSettings { max_attempts: Some(8), ..default_settings() }).await;
 
     // Create the largest possible dead letters: nack each item 8 times, with a consumer name and a reason of maximum
     // length.
     ada.send(batch(JOBS, vec![item(&"x".repeat(5 << 10)); RECEIVED_AT_ONCE])).await.unwrap();
     let consumer = "c".repeat(128);
     for _ in 0..8 {
-        let held = ada.receive(by(&consumer, receive_request_for_up_to(JOBS, 128))).await.unwrap();
+        let held = ada.receive(by(&consumer, receive_request_with_max_items(JOBS, 128))).await.unwrap();
         assert_eq!(held.len(), RECEIVED_AT_ONCE);
         let failed = v1::NackDeliveriesRequest { delay: milliseconds(0), reason: "r".repeat(256), ..nack(&held) };
         ada.nack(failed).await.unwrap();
     }
-    let dead = ada.receive(receive_request_for_up_to(DEAD, 128)).await.unwrap();
+    let dead = ada.receive(receive_request_with_max_items(DEAD, 128)).await.unwrap();
     let failures = |delivery: &v1::Delivery| delivery.dead_letter.as_ref().map_or(0, |dead| dead.failures.len());
     assert_eq!(dead.iter().map(failures).collect::<Vec<_>>(), [8; RECEIVED_AT_ONCE]);
 
@@ -121,7 +123,7 @@ async fn largest_possible_receive_response_fits_the_default_grpc_message_limit()
         ada.send(batch(JOBS, vec![item(&"x".repeat(MAX_ITEM_BYTES)); 10])).await.unwrap();
     }
     while left > 0 {
-        let received = ada.receive(receive_request_for_up_to(JOBS, 128)).await.unwrap();
+        let received = ada.receive(receive_request_with_max_items(JOBS, 128)).await.unwrap();
         assert!(!received.is_empty(), "{left} items are left");
         left -= received.len();
     }
@@ -129,27 +131,30 @@ async fn largest_possible_receive_response_fits_the_default_grpc_message_limit()
 
 #[tokio::test]
 async fn higher_priority_items_are_delivered_before_older_ones() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let of = |priority, body: &str| v1::NewItem { priority, ..item(body) };
     ada.send(batch(JOBS, vec![of(0, "a"), of(5, "b"), of(9, "c"), of(5, "d")])).await.unwrap();
-    let first = ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap();
+    let first = ada.receive(receive_request_with_max_items(JOBS, 2)).await.unwrap();
     assert_eq!(bodies(&first), ["c", "b"]);
     ada.send(batch(JOBS, vec![of(9, "e"), of(0, "f")])).await.unwrap();
     // A nacked item returns to its original position.
     ada.nack(nack(&first[1..])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["e", "b", "d", "a", "f"]);
+    assert_eq!(
+        bodies(&ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap()),
+        ["e", "b", "d", "a", "f"]
+    );
 }
 
 #[tokio::test]
 async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let bob = ada.claiming(cluster.claims("bob"));
     let first = item_in_group("g", "g1");
     ada.send(batch(JOBS, vec![first, item_in_group("g", "g2"), item_in_group("h", "h1"), item("single")]))
         .await
         .unwrap();
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 9, ..item_in_group("g", "g3") }])).await.unwrap();
-    let of_ada = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
+    let of_ada = ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&of_ada), ["g1", "h1", "single"]);
     let mut waiting = waiting(&bob).await;
     ada.ack_all(&of_ada[..1]).await;
@@ -158,17 +163,17 @@ async fn items_of_a_group_are_delivered_one_at_a_time_across_consumers() {
     // A nacked item blocks the later items of its item group, even while it waits for its redelivery delay.
     let later = v1::NackDeliveriesRequest { delay: milliseconds(300), ..nack(&of_bob) };
     bob.nack(later).await.unwrap();
-    assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
+    assert!(ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap().is_empty());
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&again), bodies(&again)), (vec![(2, 2)], vec!["g2"]));
     // Reject "g2", which moves it to the dead-letter queue. The next item of the same item group can then be delivered.
     ada.nack(reject(&again, "no use")).await.unwrap();
-    assert_eq!(bodies(&bob.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["g3"]);
+    assert_eq!(bodies(&bob.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap()), ["g3"]);
 }
 
 #[tokio::test]
 async fn duplicate_message_id_is_skipped_and_reported() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let named = |message_id: &str| v1::NewItem { message_id: message_id.into(), ..item(message_id) };
     let first = ada.send(batch(JOBS, vec![named("m")])).await.unwrap();
     assert_eq!((first.first_item, first.duplicates), (1, vec![]));
@@ -182,7 +187,7 @@ async fn duplicate_message_id_is_skipped_and_reported() {
     assert_eq!((sent.first_item, sent.duplicates), (4, vec![1]));
 
     // Within the deduplication window, the queue detects a repeated message id even after the original item was acked.
-    let all = ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap();
+    let all = ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap();
     assert_eq!(bodies(&all), ["m", "n", "plain", "plain"]);
     ada.ack_all(&all).await;
     assert_eq!(ada.send(batch(JOBS, vec![named("m")])).await.unwrap().duplicates, [0]);
@@ -195,7 +200,7 @@ async fn duplicate_message_id_is_skipped_and_reported() {
 #[tokio::test]
 async fn send_to_a_full_queue_is_refused_or_drops_the_oldest_item() {
     let settings = v1::QueueSettings { max_items: Some(2), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     let urgent = v1::NewItem { priority: 1, ..item("urgent") };
     ada.send(batch(JOBS, vec![urgent, item("old")])).await.unwrap();
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("new")])).await), ErrorReason::QueueFull);
@@ -203,7 +208,7 @@ async fn send_to_a_full_queue_is_refused_or_drops_the_oldest_item() {
     let dropping = v1::QueueSettings { overflow: Some(Overflow::DropOldest.into()), ..default_settings() };
     ada.update_queue(JOBS, dropping).await.unwrap();
     ada.send(batch(JOBS, vec![item("new")])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
+    assert_eq!(bodies(&ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap()), ["urgent", "new"]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().dropped, 1);
     // Leased items are never dropped to make space.
     assert_eq!(refusal(ada.send(batch(JOBS, vec![item("newest")])).await), ErrorReason::QueueFull);
@@ -214,8 +219,11 @@ async fn send_to_a_full_queue_is_refused_or_drops_the_oldest_item() {
 
 #[tokio::test]
 async fn unary_calls_and_session_frames_are_refused_with_the_same_errors() {
-    let (_cluster, ada) =
-        with_queue(v1::QueueSettings { state: Some(State::Closed.into()), ..default_settings() }).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(v1::QueueSettings {
+        state: Some(State::Closed.into()),
+        ..default_settings()
+    })
+    .await;
     ada.create_queue(OTHER, v1::QueueSettings { max_items: Some(1), ..default_settings() }).await.unwrap();
     let missing = "rooms/lab/queues/missing";
     let unknown = || vec![v1::Delivery { id: Some(v1::DeliveryId { item: 9, attempt: 1 }), ..Default::default() }];
@@ -278,12 +286,12 @@ async fn unary_calls_and_session_frames_are_refused_with_the_same_errors() {
 
 #[tokio::test]
 async fn cancel_and_purge_skip_leased_items() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let late = v1::NewItem { delay: milliseconds(60_000), ..item("late") };
     let grouped = [item_in_group("g", "head"), item_in_group("g", "next")];
     let all = [vec![item("held"), item("ready"), late], grouped.to_vec()].concat();
     ada.send(batch(JOBS, all)).await.unwrap();
-    let held = ada.receive_one_as("ada").await;
+    let held = ada.receive_one_item_as_consumer("ada").await;
     let cancel = |items: Vec<u64>| v1::CancelItemsRequest { parent: JOBS.into(), items, ..Default::default() };
     let request = ada.request(cancel(vec![1, 2, 3, 4, 4, 99]));
     let results: Vec<_> = ada.queues().cancel_items(request).await.unwrap().into_inner().results().collect();
@@ -303,9 +311,9 @@ async fn cancel_and_purge_skip_leased_items() {
 #[tokio::test]
 async fn waiting_receive_fails_when_its_room_is_deleted() {
     let settings = v1::QueueSettings { max_in_flight_per_consumer: Some(1), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    ada.receive_one_as("full").await;
+    ada.receive_one_item_as_consumer("full").await;
     let [idle, full] = ["idle", "full"].map(|consumer| {
         let (ada, request) = (ada.clone(), by(consumer, receive_request(JOBS, LONG, LONG_LEASE)));
         tokio::spawn(async move { ada.receive(request).await })
@@ -321,7 +329,7 @@ async fn waiting_receive_fails_when_its_room_is_deleted() {
 
 #[tokio::test]
 async fn waiting_receive_fails_when_its_queue_is_deleted() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let waiting = {
         let (ada, request) = (ada.clone(), by("idle", receive_request(JOBS, LONG, LONG_LEASE)));
         tokio::spawn(async move { ada.receive(request).await })

@@ -32,7 +32,7 @@ fn body(item: &v1::QueueItem) -> &str {
 /// scan has found the item's key and before the scan has read the item's record.
 #[tokio::test]
 async fn items_are_listed_from_a_snapshot() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
     // Check that `ListItems` does not increase the count of scans without a snapshot. Background tasks also increase
     // that count, so retry until the count stays the same during one listing.
@@ -48,11 +48,11 @@ async fn items_are_listed_from_a_snapshot() {
 
 #[tokio::test]
 async fn items_are_listed_by_state_in_order_and_in_pages() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let urgent = |body: &str| v1::NewItem { priority: 3, ..item(body) };
     let late = |ms, body: &str| v1::NewItem { delay: milliseconds(ms), ..item(body) };
     ada.send(batch(JOBS, vec![item("held 1"), item("held 2"), item("held 3")])).await.unwrap();
-    let held = ada.receive(by("worker", receive_request_for_up_to(JOBS, 3))).await.unwrap();
+    let held = ada.receive(by("worker", receive_request_with_max_items(JOBS, 3))).await.unwrap();
     ada.send(batch(JOBS, vec![item("c"), urgent("a"), item("d"), urgent("b"), item("e")])).await.unwrap();
     ada.send(batch(JOBS, vec![late(90_000, "z"), late(60_000, "x"), late(75_000, "y")])).await.unwrap();
     let grouped = ["h2", "g2", "g3", "h3"].map(|body| item_in_group(&body[..1], body));
@@ -83,7 +83,7 @@ async fn items_are_listed_by_state_in_order_and_in_pages() {
 
 #[tokio::test]
 async fn listed_item_includes_all_its_send_options() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let late = v1::NewItem {
         content_type: "application/json".into(),
         headers: [("traceparent".to_owned(), "00-1-2-00".to_owned())].into(),
@@ -107,11 +107,11 @@ async fn listed_item_includes_all_its_send_options() {
 
 #[tokio::test]
 async fn get_item_matches_the_listing_in_calls_and_sessions_until_the_item_is_acked() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let is_latest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
     eventually("the latest feature level", is_latest).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let held = ada.receive(by("worker", receive_request_for_up_to(JOBS, 1))).await.unwrap();
+    let held = ada.receive(by("worker", receive_request_with_max_items(JOBS, 1))).await.unwrap();
     let listed = pages(&ada, ItemState::Leased, 10).await.remove(0).pop();
     let request = v1::GetItemRequest { parent: JOBS.into(), item: 1, ..Default::default() };
     let response = ada.queues().get_item(ada.request(request.clone())).await.unwrap().into_inner();
@@ -131,7 +131,7 @@ async fn get_item_matches_the_listing_in_calls_and_sessions_until_the_item_is_ac
 
 #[tokio::test]
 async fn page_of_items_is_limited_in_bytes() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     for _ in 0..4 {
         ada.send(batch(JOBS, vec![item(&"x".repeat(200 << 10)); 2])).await.unwrap();
     }
@@ -142,7 +142,7 @@ async fn page_of_items_is_limited_in_bytes() {
 
 #[tokio::test]
 async fn malformed_item_page_token_is_refused() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     for page_token in ["yesterday", "abc", "0g", "ä0", &"00".repeat(300)] {
         let request = v1::ListItemsRequest { parent: JOBS.into(), page_token: page_token.into(), ..Default::default() };
         assert_eq!(refusal(ada.look(request).await), ErrorReason::FieldInvalid, "{page_token}");
@@ -163,7 +163,7 @@ async fn malformed_item_page_token_is_refused() {
 
 #[tokio::test]
 async fn queue_stats_report_age_rates_and_consumers() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut waiting = ada.begin("lab").await.unwrap();
     waiting.ask(1, crate::calls::receive(JOBS, LONG, LONG_LEASE));
     waiting.settle(2, JOBS).await;
@@ -173,7 +173,7 @@ async fn queue_stats_report_age_rates_and_consumers() {
 
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let of_session = waiting.received(1).await;
-    let taken = ada.receive(by("worker", receive_request_for_up_to(JOBS, 3))).await.unwrap();
+    let taken = ada.receive(by("worker", receive_request_with_max_items(JOBS, 3))).await.unwrap();
     ada.ack_all(&[of_session, taken[..1].to_vec()].concat()).await;
     ada.nack(reject(&taken[1..2], "no use")).await.unwrap();
     let stats = ada.stats(JOBS).await.unwrap();

@@ -44,19 +44,19 @@ async fn wait_for_metrics_with_gauges(cluster: &Cluster, shard: usize, gauges: [
 
 #[tokio::test]
 async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let shard = usize::from(cluster.shard_of("lab").0);
     let known = |body| v1::NewItem { message_id: "known".into(), ..item(body) };
     ada.send(batch(JOBS, vec![item("a"), item("b"), item("c"), item("d"), known("e"), known("e again")]))
         .await
         .unwrap();
-    let leased = ada.receive(receive_request_for_up_to(JOBS, 4)).await.unwrap();
+    let leased = ada.receive(receive_request_with_max_items(JOBS, 4)).await.unwrap();
     ada.ack_all(&leased[..2]).await;
     assert_eq!(ada.ack(JOBS, &[id(&leased[0])]).await.unwrap(), [AckResult::AlreadyAcked], "counts once");
     ada.nack(nack(&leased[2..3])).await.unwrap();
     ada.nack(reject(&leased[3..], "no use")).await.unwrap();
     let taken = ada
-        .receive(v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request_for_up_to(JOBS, 1) })
+        .receive(v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request_with_max_items(JOBS, 1) })
         .await
         .unwrap();
     assert_eq!(taken.len(), 1);

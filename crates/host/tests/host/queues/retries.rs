@@ -97,7 +97,7 @@ fn assert_same_replies(outcomes: &[Body], again: &[Body]) {
 
 #[tokio::test]
 async fn retried_queue_frame_gets_its_original_reply_and_is_not_applied_again() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let (mut first, taken) = start_session_holding_three_deliveries(&ada).await;
     let frames = frames(&taken);
     let outcomes = replies(&mut first, &frames).await;
@@ -131,9 +131,9 @@ async fn queue_request_retried_after_a_leader_change_gets_its_original_reply() {
 
 #[tokio::test]
 async fn call_retried_with_its_request_id_gets_the_original_response() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    let taken = ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap();
+    let taken = ada.receive(receive_request_with_max_items(JOBS, 2)).await.unwrap();
     let named = |name: &str| v1::NackDeliveriesRequest { request_id: name.into(), ..nack(&taken[..1]) };
     assert_eq!(ada.nack(named("a")).await.unwrap(), [AckResult::Acked]);
     assert_eq!(ada.nack(named("a")).await.unwrap(), [AckResult::Acked]);
@@ -142,6 +142,6 @@ async fn call_retried_with_its_request_id_gets_the_original_response() {
     assert_eq!(ada.extend(longer.clone()).await.unwrap(), [AckResult::Acked]);
     ada.ack_all(&taken[1..]).await;
     assert_eq!(ada.extend(longer).await.unwrap(), [AckResult::Acked]);
-    assert_eq!(ids(&ada.receive_one_as("ada").await), [(1, 2)]);
+    assert_eq!(ids(&ada.receive_one_item_as_consumer("ada").await), [(1, 2)]);
     assert_eq!(ada.queue(JOBS).await.unwrap().totals.unwrap().failed, 1);
 }

@@ -13,11 +13,11 @@ const CLOCK_SLACK: Duration = Duration::from_millis(50);
 
 #[tokio::test]
 async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let first = ada.receive_one_as("ada").await;
+    let first = ada.receive_one_item_as_consumer("ada").await;
     assert_eq!(ada.nack(nack(&first)).await.unwrap(), [AckResult::Acked]);
-    let second = ada.receive_one_as("ada").await;
+    let second = ada.receive_one_item_as_consumer("ada").await;
     assert_eq!((ids(&second), bodies(&second)), (vec![(1, 2)], vec!["work"]));
 
     let delay = Duration::from_millis(400);
@@ -35,9 +35,9 @@ async fn nacked_item_is_redelivered_at_once_or_after_its_delay() {
 async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
     let settings =
         v1::QueueSettings { backoff: milliseconds(200), max_backoff: milliseconds(500), ..default_settings() };
-    let (_cluster, ada) = with_queue(settings).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(settings).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
-    let mut taken = ada.receive_one_as("ada").await;
+    let mut taken = ada.receive_one_item_as_consumer("ada").await;
     for (attempt, waits_ms) in [(2, 200), (3, 400), (4, 500)] {
         let (began, waits) = (Instant::now(), Duration::from_millis(waits_ms));
         ada.nack(nack(&taken)).await.unwrap();
@@ -49,11 +49,11 @@ async fn redelivery_backoff_grows_with_each_failure_up_to_its_maximum() {
 
 #[tokio::test]
 async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let (began, delay) = (Instant::now(), Duration::from_millis(600));
     let late = v1::NewItem { delay: Some(delay.try_into().unwrap()), ..item("late") };
     ada.send(batch(JOBS, vec![late, item("at once")])).await.unwrap();
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 2)).await.unwrap()), ["at once"]);
+    assert_eq!(bodies(&ada.receive(receive_request_with_max_items(JOBS, 2)).await.unwrap()), ["at once"]);
     let second = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
     assert_eq!((ids(&second), bodies(&second)), (vec![(1, 1)], vec!["late"]));
     assert!(began.elapsed() >= delay - CLOCK_SLACK, "it came after {:?}", began.elapsed());
@@ -61,10 +61,10 @@ async fn delayed_item_arrives_after_its_delay_and_does_not_block_later_items() {
 
 #[tokio::test]
 async fn extending_a_lease_can_move_its_expiry_later_or_earlier() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("longer"), item("shorter")])).await.unwrap();
     let longer = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
-    let shorter = ada.receive_one_as("ada").await;
+    let shorter = ada.receive_one_item_as_consumer("ada").await;
     assert_eq!(ada.extend(extend(&longer, LONG)).await.unwrap(), [AckResult::Acked]);
     assert_eq!(ada.extend(extend(&shorter, SHORT_LEASE)).await.unwrap(), [AckResult::Acked]);
     let again = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
@@ -75,7 +75,7 @@ async fn extending_a_lease_can_move_its_expiry_later_or_earlier() {
 
 #[tokio::test]
 async fn at_most_once_receive_removes_the_item_on_delivery() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("gone"), item("stays")])).await.unwrap();
     let take = v1::ReceiveItemsRequest { parent: JOBS.into(), take: true, ..Default::default() };
     let taken = ada.receive(take.clone()).await.unwrap();
@@ -92,7 +92,7 @@ async fn at_most_once_receive_removes_the_item_on_delivery() {
 
 #[tokio::test]
 async fn ack_nack_or_lease_extension_after_expiry_returns_stale_and_changes_nothing() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let taken = ada.receive(receive_request(JOBS, NO_WAIT, LEASE)).await.unwrap();
     let before = ada.queue(JOBS).await.unwrap();
@@ -108,7 +108,7 @@ async fn ack_nack_or_lease_extension_after_expiry_returns_stale_and_changes_noth
 
 #[tokio::test]
 async fn ack_or_nack_of_an_earlier_attempt_does_not_affect_the_current_delivery() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     let first = ada.receive(receive_request(JOBS, NO_WAIT, SHORT_LEASE)).await.unwrap();
     let second = ada.receive(receive_request(JOBS, LONG, LONG_LEASE)).await.unwrap();
@@ -124,23 +124,23 @@ async fn ack_or_nack_of_an_earlier_attempt_does_not_affect_the_current_delivery(
 
 #[tokio::test]
 async fn item_is_not_delivered_after_its_time_to_live() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mortal = |body: &str| v1::NewItem { time_to_live: milliseconds(30_000), ..item(body) };
     ada.send(batch(JOBS, vec![mortal("held"), mortal("waits"), item("stays")])).await.unwrap();
-    let held = ada.receive_one_as("ada").await;
+    let held = ada.receive_one_item_as_consumer("ada").await;
     cluster.clock(0).advance(LEASE + Duration::from_millis(1));
-    assert_eq!(bodies(&ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap()), ["stays"]);
+    assert_eq!(bodies(&ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap()), ["stays"]);
     // The time to live of the item in `held` ended while the item was leased. The consumer may still ack or nack the
     // item. A nack deletes the expired item instead of requeuing it.
     assert_eq!(ada.nack(nack(&held)).await.unwrap(), [AckResult::Acked]);
-    assert!(ada.receive(receive_request_for_up_to(JOBS, 10)).await.unwrap().is_empty());
+    assert!(ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap().is_empty());
     let queue = ada.queue(JOBS).await.unwrap();
     assert_eq!((queue.size, queue.totals.unwrap().expired), (1, 2));
 }
 
 #[tokio::test]
 async fn exactly_one_of_several_concurrent_receivers_gets_an_item() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let workers: Vec<Caller> = (0..4).map(|worker| ada.claiming(cluster.claims(&format!("worker-{worker}")))).collect();
     for round in 1..=50 {
         ada.send(batch(JOBS, vec![item("contested")])).await.unwrap();

@@ -11,7 +11,7 @@ use crate::calls::{ids, reason};
 
 impl Caller {
     /// Opens a `ConsumeItems` stream without a consumer name. Sets the stream id header to `stream`, as a gateway does.
-    async fn consume_as(&self, stream: &'static str, window: u32) -> Consuming {
+    async fn consume_with_stream_id(&self, stream: &'static str, window: u32) -> Consuming {
         let mut request = self.request(consume("", window));
         request.metadata_mut().insert(STREAM_HEADER, stream.parse().unwrap());
         Consuming::begin(self.queues().consume_items(request).await.unwrap().into_inner()).await.unwrap()
@@ -20,7 +20,7 @@ impl Caller {
 
 #[tokio::test]
 async fn workers_that_share_an_access_token_do_not_get_each_others_deliveries() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 6])).await.unwrap();
     let mut first = ada.consume(consume("", 2)).await.unwrap();
     assert_eq!(ids(&first.take(2).await), [(1, 1), (2, 1)]);
@@ -35,7 +35,7 @@ async fn workers_that_share_an_access_token_do_not_get_each_others_deliveries() 
     }
     // Items leased by a unary `ReceiveItems` call do not reduce the number of deliveries that a stream may hold.
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
-    assert_eq!(ada.receive(receive_request_for_up_to(JOBS, 7)).await.unwrap().len(), 7);
+    assert_eq!(ada.receive(receive_request_with_max_items(JOBS, 7)).await.unwrap().len(), 7);
     assert_eq!(ids(&ada.consume(consume("", 2)).await.unwrap().take(1).await), [(14, 1)]);
     let names = ada.stats(JOBS).await.unwrap().consumers;
     assert!(names.iter().all(|consumer| consumer.consumer.starts_with("ada")), "{names:?}");
@@ -44,11 +44,11 @@ async fn workers_that_share_an_access_token_do_not_get_each_others_deliveries() 
 
 #[tokio::test]
 async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 9])).await.unwrap();
-    let taken = ada.consume_as("1f", 2).await.take(2).await;
-    assert!(ada.consume_as("2f", 2).await.held.is_empty());
-    assert_eq!(ids(&ada.consume_as("1f", 2).await.held), ids(&taken));
+    let taken = ada.consume_with_stream_id("1f", 2).await.take(2).await;
+    assert!(ada.consume_with_stream_id("2f", 2).await.held.is_empty());
+    assert_eq!(ids(&ada.consume_with_stream_id("1f", 2).await.held), ids(&taken));
 
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 7, subscribe("", 1)).await;
@@ -60,7 +60,7 @@ async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
 
 #[tokio::test]
 async fn opening_a_second_stream_for_a_consumer_ends_its_first_stream() {
-    let (cluster, ada) = with_queue(default_settings()).await;
+    let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let mut first = ada.consume(consume("worker", 2)).await.unwrap();
     let taken = first.take(2).await;
@@ -89,7 +89,7 @@ async fn opening_a_second_stream_for_a_consumer_ends_its_first_stream() {
 async fn burst_of_items_is_shared_among_waiting_consumers() {
     const CONSUMERS: usize = 10;
     const ITEMS: usize = 60;
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut idle = Vec::new();
     for _ in 0..CONSUMERS {
         idle.push(ada.consume(consume("", 0)).await.unwrap());
@@ -107,7 +107,7 @@ async fn burst_of_items_is_shared_among_waiting_consumers() {
 #[tokio::test]
 async fn consumer_at_its_limit_gets_items_again_when_the_limit_is_raised() {
     let most = |count| v1::QueueSettings { max_in_flight_per_consumer: Some(count), ..default_settings() };
-    let (_cluster, ada) = with_queue(most(1)).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(most(1)).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let mut consuming = ada.consume(consume("worker", 10)).await.unwrap();
     assert_eq!(ids(&consuming.take(1).await), [(1, 1)]);
@@ -119,11 +119,11 @@ async fn consumer_at_its_limit_gets_items_again_when_the_limit_is_raised() {
 
 #[tokio::test]
 async fn unary_receives_under_a_consumer_name_count_toward_that_consumers_stream_limit() {
-    let (_cluster, ada) = with_queue(default_settings()).await;
+    let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 8])).await.unwrap();
     let named =
-        v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", receive_request_for_up_to(JOBS, 2)) };
-    let received = [ada.receive(by("worker", receive_request_for_up_to(JOBS, 2))).await, ada.receive(named).await]
+        v1::ReceiveItemsRequest { request_id: "once".into(), ..by("worker", receive_request_with_max_items(JOBS, 2)) };
+    let received = [ada.receive(by("worker", receive_request_with_max_items(JOBS, 2))).await, ada.receive(named).await]
         .map(Result::unwrap);
     let mut consuming = ada.consume(consume("worker", 4)).await.unwrap();
     assert_eq!(ids(&consuming.held), ids(&received.concat()), "they fill its window");
@@ -133,10 +133,10 @@ async fn unary_receives_under_a_consumer_name_count_toward_that_consumers_stream
     // Lease two items with unary receives that name no consumer. A later stream must not get these two deliveries, even
     // if the stream's consumer name equals the participant's name.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..receive_request_for_up_to(JOBS, 1) };
+    let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..receive_request_with_max_items(JOBS, 1) };
     assert_eq!(
         ada.receive(unnamed).await.unwrap().len()
-            + ada.receive(receive_request_for_up_to(JOBS, 1)).await.unwrap().len(),
+            + ada.receive(receive_request_with_max_items(JOBS, 1)).await.unwrap().len(),
         2
     );
     assert!(ada.consume(consume("ada", 4)).await.unwrap().held.is_empty());

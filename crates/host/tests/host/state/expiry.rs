@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use conclave_proto::time::{duration_of_ms, timestamp_of};
+use conclave_proto::time::{duration_of_ms, timestamp_from_protobuf};
 use conclave_proto::v1::entry_change::Kind::{Expired, Written};
 use conclave_proto::v1::entry_condition::Kind::{Absent, Revision};
 use conclave_proto::v1::{self, ErrorReason};
@@ -91,8 +91,8 @@ async fn add_keeps_the_expiry_time_and_put_replaces_it() {
         write_with_ttl(&ada, key, TTL_MS).await;
     }
     let before = read(&ada, "added").await.unwrap();
-    let written_at = timestamp_of(&before.update_time.unwrap()).unwrap();
-    assert_eq!(timestamp_of(&before.expire_time.unwrap()), Some(written_at.plus_ms(TTL_MS)));
+    let written_at = timestamp_from_protobuf(&before.update_time.unwrap()).unwrap();
+    assert_eq!(timestamp_from_protobuf(&before.expire_time.unwrap()), Some(written_at.plus_ms(TTL_MS)));
     add("added", 1).send(&ada).await.unwrap();
     assert_eq!(read(&ada, "added").await.unwrap().expire_time, before.expire_time);
     write_with_ttl(&ada, "renewed", 10 * TTL_MS).await;

@@ -6,7 +6,7 @@ use conclave_room::operation::{PushUpdate, SendItems};
 use conclave_room::{Command, Operation, Origin, SessionFrame};
 use conclave_types::{Sequence, UpdateClocks};
 
-use super::documents::{added_clocks, required_clocks};
+use super::documents::{decode_added_clocks, decode_required_clocks};
 use super::{Decoded, Decoder, unknown};
 
 /// Positions of the most recent session frame, queue send and document update among the decoded commands. A later
@@ -87,8 +87,8 @@ impl Decoder<'_> {
         let (mut clocks, mut update) = (UpdateClocks::default(), Bytes::new());
         for field in Fields::of(body) {
             match field? {
-                (1, value) => clocks.added = added_clocks(value)?,
-                (2, value) => clocks.required = required_clocks(value)?,
+                (1, value) => clocks.added = decode_added_clocks(value)?,
+                (2, value) => clocks.required = decode_required_clocks(value)?,
                 (3, value) => clocks.deletes = value.flag()?,
                 (4, value) => update = self.shared(value)?,
                 (number, _) => return Err(unknown("PushAgainOperation", number)),

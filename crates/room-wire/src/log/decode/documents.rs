@@ -6,11 +6,11 @@ use conclave_room::Operation;
 use conclave_room::operation::{PostMessage, PushUpdate};
 use conclave_types::{AddedClocks, RequiredClock, UpdateClocks, YjsClient};
 
-use super::{Decoded, Decoder, RoomFields, unknown};
+use super::{Decoded, Decoder, RoomUidFields, unknown};
 
 impl Decoder<'_> {
     pub(super) fn push_update(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut path, mut create, mut author) = (RoomFields::default(), "", false, "");
+        let (mut room, mut path, mut create, mut author) = (RoomUidFields::default(), "", false, "");
         let (mut clocks, mut update) = (UpdateClocks::default(), Bytes::new());
         for field in Fields::of(body) {
             match field? {
@@ -19,8 +19,8 @@ impl Decoder<'_> {
                 (3, value) => path = value.text()?,
                 (4, value) => create = value.flag()?,
                 (5, value) => author = value.text()?,
-                (6, value) => clocks.added = added_clocks(value)?,
-                (7, value) => clocks.required = required_clocks(value)?,
+                (6, value) => clocks.added = decode_added_clocks(value)?,
+                (7, value) => clocks.required = decode_required_clocks(value)?,
                 (8, value) => clocks.deletes = value.flag()?,
                 (9, value) => update = self.shared(value)?,
                 (number, _) => return Err(unknown("PushUpdateOperation", number)),
@@ -37,7 +37,7 @@ impl Decoder<'_> {
     }
 
     pub(super) fn post_message(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut sender, mut message) = (RoomFields::default(), "", Bytes::new());
+        let (mut room, mut sender, mut message) = (RoomUidFields::default(), "", Bytes::new());
         for field in Fields::of(body) {
             match field? {
                 (1, value) => room.slot = value.uint()?,
@@ -51,7 +51,7 @@ impl Decoder<'_> {
     }
 }
 
-pub(super) fn added_clocks(value: Value<'_>) -> Decoded<Vec<AddedClocks>> {
+pub(super) fn decode_added_clocks(value: Value<'_>) -> Decoded<Vec<AddedClocks>> {
     let mut numbers = value.packed()?;
     let mut all = Vec::with_capacity(numbers.count_hint() / 3);
     while let Some(client) = numbers.next() {
@@ -65,7 +65,7 @@ pub(super) fn added_clocks(value: Value<'_>) -> Decoded<Vec<AddedClocks>> {
     Ok(all)
 }
 
-pub(super) fn required_clocks(value: Value<'_>) -> Decoded<Vec<RequiredClock>> {
+pub(super) fn decode_required_clocks(value: Value<'_>) -> Decoded<Vec<RequiredClock>> {
     let mut numbers = value.packed()?;
     let mut all = Vec::with_capacity(numbers.count_hint() / 2);
     while let Some(client) = numbers.next() {

@@ -5,7 +5,7 @@ use conclave_proto::wire::Fields;
 use conclave_room::{Origin, SessionFrame};
 use conclave_types::{AttachmentNumber, Sequence};
 
-use super::{Decoded, Decoder, RoomFields, session_id, unknown};
+use super::{Decoded, Decoder, RoomUidFields, session_id, unknown};
 use crate::log::DecodeBatchError;
 
 impl Decoder<'_> {
@@ -17,7 +17,7 @@ impl Decoder<'_> {
             },
             2 => self.call(body),
             3 => self.request(body),
-            4 => self.session_frame(body),
+            4 => self.decode_session_origin(body),
             5 => self.session_again(body),
             _ => Err(unknown("Command", kind)),
         }
@@ -47,8 +47,8 @@ impl Decoder<'_> {
         Ok(Origin::Request { project: self.project(project)?, participant: self.participant(participant)?, request_id })
     }
 
-    fn session_frame(&mut self, body: &[u8]) -> Decoded<Origin> {
-        let (mut room, mut session, mut owner) = (RoomFields::default(), None, "");
+    fn decode_session_origin(&mut self, body: &[u8]) -> Decoded<Origin> {
+        let (mut room, mut session, mut owner) = (RoomUidFields::default(), None, "");
         let (mut attachment, mut sequence, mut acknowledged) = (0, 0, 0);
         for field in Fields::of(body) {
             match field? {

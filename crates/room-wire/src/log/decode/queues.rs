@@ -5,7 +5,7 @@ use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
 use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, Receiver, SettingsPatch};
 use conclave_types::Timestamp;
 
-use super::{Decoded, Decoder, RoomFields, acked, u32_of, unknown};
+use super::{Decoded, Decoder, RoomUidFields, acked, decode_u32_field, unknown};
 
 impl Decoder<'_> {
     /// Decodes the options of one item, and returns them with the index of the item.
@@ -13,7 +13,7 @@ impl Decoder<'_> {
         let (mut index, mut options) = (0, ItemOptions::default());
         for field in Fields::of(body) {
             match field? {
-                (1, value) => index = u32_of(value)?,
+                (1, value) => index = decode_u32_field(value)?,
                 (2, value) => {
                     let priority = u8::try_from(value.uint()?).ok().filter(|priority| *priority <= 9);
                     options.priority = priority.ok_or(Malformed("a priority is over 9"))?;
@@ -41,7 +41,7 @@ impl Decoder<'_> {
     }
 
     pub(super) fn nack_deliveries(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut deliveries) = (RoomFields::default(), "", Vec::with_capacity(1));
+        let (mut room, mut queue, mut deliveries) = (RoomUidFields::default(), "", Vec::with_capacity(1));
         let (mut delay_ms, mut reject, mut release, mut reason) = (None, false, false, "");
         for field in Fields::of(body) {
             match field? {
@@ -61,7 +61,7 @@ impl Decoder<'_> {
     }
 
     pub(super) fn extend_leases(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut deliveries) = (RoomFields::default(), "", Vec::with_capacity(1));
+        let (mut room, mut queue, mut deliveries) = (RoomUidFields::default(), "", Vec::with_capacity(1));
         let mut lease_ms = 0;
         for field in Fields::of(body) {
             match field? {
@@ -77,7 +77,7 @@ impl Decoder<'_> {
     }
 
     pub(super) fn configure_queue(&mut self, body: &[u8]) -> Decoded<Operation> {
-        let (mut room, mut queue, mut create) = (RoomFields::default(), "", false);
+        let (mut room, mut queue, mut create) = (RoomUidFields::default(), "", false);
         let mut settings = SettingsPatch::default();
         for field in Fields::of(body) {
             match field? {
@@ -87,7 +87,7 @@ impl Decoder<'_> {
                 (4, value) => create = value.flag()?,
                 (5, value) => settings.state = Some(state(value.uint()?)?),
                 (6, value) => settings.lease_ms = Some(value.uint()?),
-                (7, value) => settings.max_attempts = Some(u32_of(value)?),
+                (7, value) => settings.max_attempts = Some(decode_u32_field(value)?),
                 (8, value) => settings.backoff_ms = Some(value.uint()?),
                 (9, value) => settings.max_backoff_ms = Some(value.uint()?),
                 (10, value) => settings.deduplication_window_ms = Some(value.uint()?),
@@ -95,8 +95,8 @@ impl Decoder<'_> {
                 (12, value) => settings.max_bytes = Some(value.uint()?),
                 (13, value) => settings.overflow = Some(overflow(value.uint()?)?),
                 (14, value) => settings.retention_ms = Some(Some(value.uint()?).filter(|retention| *retention > 0)),
-                (15, value) => settings.max_in_flight = Some(u32_of(value)?),
-                (16, value) => settings.max_in_flight_per_consumer = Some(u32_of(value)?),
+                (15, value) => settings.max_in_flight = Some(decode_u32_field(value)?),
+                (16, value) => settings.max_in_flight_per_consumer = Some(decode_u32_field(value)?),
                 (17, value) => {
                     let name = value.text()?;
                     let name = if name.is_empty() { None } else { Some(name.parse()?) };

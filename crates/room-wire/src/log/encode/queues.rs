@@ -3,7 +3,7 @@
 use conclave_room::operation::{ConfigureQueue, ExtendLeases, NackDeliveries};
 use conclave_room::{Configure, ItemOptions, NotBefore, Operation, Overflow, QueueState, SettingsPatch};
 
-use super::{acked, bytes, element, flag, nested, optional_uint, room, uint};
+use super::{acked, bytes, element, encode_optional_uint, flag, nested, room, uint};
 
 pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions) {
     nested(out, 7, 0, |out| {
@@ -11,10 +11,10 @@ pub(super) fn item_options(out: &mut Vec<u8>, index: u32, options: &ItemOptions)
         uint(out, 2, u64::from(options.priority));
         match options.not_before {
             NotBefore::Now => {}
-            NotBefore::After(ms) => optional_uint(out, 3, Some(ms)),
-            NotBefore::At(time) => optional_uint(out, 4, Some(time.0)),
+            NotBefore::After(ms) => encode_optional_uint(out, 3, Some(ms)),
+            NotBefore::At(time) => encode_optional_uint(out, 4, Some(time.0)),
         }
-        optional_uint(out, 5, options.ttl_ms);
+        encode_optional_uint(out, 5, options.ttl_ms);
         options.group.iter().for_each(|group| element(out, 6, group));
         options.message_id.iter().for_each(|message| element(out, 7, message));
     });
@@ -35,7 +35,7 @@ pub(super) fn operation(out: &mut Vec<u8>, operation: &Operation, expected: usiz
                 room(out, *uid);
                 bytes(out, 3, queue.as_bytes());
                 deliveries.iter().for_each(|delivery| acked(out, *delivery));
-                optional_uint(out, 5, *delay_ms);
+                encode_optional_uint(out, 5, *delay_ms);
                 flag(out, 6, *reject);
                 bytes(out, 7, reason.as_bytes());
                 flag(out, 8, *release);
@@ -85,7 +85,7 @@ fn patch(out: &mut Vec<u8>, patch: &SettingsPatch) {
         (15, patch.max_in_flight.map(u64::from)),
         (16, patch.max_in_flight_per_consumer.map(u64::from)),
     ];
-    numbers.into_iter().for_each(|(field, number)| optional_uint(out, field, number));
+    numbers.into_iter().for_each(|(field, number)| encode_optional_uint(out, field, number));
     if let Some(name) = &patch.dead_letter_queue {
         element(out, 17, name.as_ref().map_or(&[], |name| name.as_bytes()));
     }

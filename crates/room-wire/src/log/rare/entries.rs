@@ -9,7 +9,7 @@ use conclave_types::Revision;
 use super::Rare;
 use crate::log::{DecodeBatchError, Decoded, room_uid};
 
-fn write_to_message(write: &EntryWrite) -> Option<wire::EntryWrite> {
+fn entry_write_to_protobuf(write: &EntryWrite) -> Option<wire::EntryWrite> {
     let condition = write.condition.as_ref().map(|condition| match condition {
         EntryCondition::Absent => Condition::Absent(true),
         EntryCondition::Present => Condition::Absent(false),
@@ -28,7 +28,7 @@ fn write_to_message(write: &EntryWrite) -> Option<wire::EntryWrite> {
     })
 }
 
-fn write_from_message(message: Option<wire::EntryWrite>) -> Decoded<EntryWrite> {
+fn entry_write_from_protobuf(message: Option<wire::EntryWrite>) -> Decoded<EntryWrite> {
     let message = message.ok_or(DecodeBatchError::Missing { message: "an operation on an entry", field: "write" })?;
     Ok(EntryWrite {
         room: room_uid(message.slot, message.room)?,
@@ -52,7 +52,7 @@ impl Rare for PutEntry {
 
     fn to_message(&self) -> Self::Message {
         Self::Message {
-            write: write_to_message(&self.write),
+            write: entry_write_to_protobuf(&self.write),
             value: self.value.clone(),
             headers: self.headers.clone(),
             ttl_ms: self.ttl_ms,
@@ -60,7 +60,7 @@ impl Rare for PutEntry {
     }
 
     fn from_message(Self::Message { write, value, headers, ttl_ms }: Self::Message) -> Decoded<Self> {
-        Ok(PutEntry { write: write_from_message(write)?, value, headers, ttl_ms })
+        Ok(PutEntry { write: entry_write_from_protobuf(write)?, value, headers, ttl_ms })
     }
 }
 
@@ -68,11 +68,11 @@ impl Rare for AddToEntry {
     type Message = wire::AddToEntryOperation;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { write: write_to_message(&self.write), delta: self.delta, ttl_ms: self.ttl_ms }
+        Self::Message { write: entry_write_to_protobuf(&self.write), delta: self.delta, ttl_ms: self.ttl_ms }
     }
 
     fn from_message(Self::Message { write, delta, ttl_ms }: Self::Message) -> Decoded<Self> {
-        Ok(AddToEntry { write: write_from_message(write)?, delta, ttl_ms })
+        Ok(AddToEntry { write: entry_write_from_protobuf(write)?, delta, ttl_ms })
     }
 }
 
@@ -80,11 +80,11 @@ impl Rare for DeleteEntry {
     type Message = wire::DeleteEntryOperation;
 
     fn to_message(&self) -> Self::Message {
-        Self::Message { write: write_to_message(&self.write) }
+        Self::Message { write: entry_write_to_protobuf(&self.write) }
     }
 
     fn from_message(message: Self::Message) -> Decoded<Self> {
-        Ok(DeleteEntry { write: write_from_message(message.write)? })
+        Ok(DeleteEntry { write: entry_write_from_protobuf(message.write)? })
     }
 }
 

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_room::operation::{
     AckDeliveries, AddToEntry, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
-    DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MoveItems,
-    NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument, SendItems,
-    SendRun, UpdateRoom, UpdateStateLimits,
+    DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MergedSends,
+    MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument,
+    SendItems, UpdateRoom, UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, Command, Configure, EntryCondition, EntryWrite, ItemOptions, MessageRetention, NotBefore, Operation,
-    Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch, StreamEvent,
+    Advance, Command, Configure, ConsumerStreamEvent, EntryCondition, EntryWrite, ItemOptions, MessageRetention,
+    NotBefore, Operation, Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch,
 };
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -87,7 +87,7 @@ fn receiver() -> impl Strategy<Value = Receiver> {
     ]
 }
 
-fn room_operation() -> impl Strategy<Value = Operation> {
+fn any_room_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (0..SLOTS, project(), room(), labels(), labels()).prop_map(|(slot, project, room, metadata, annotations)| {
             Operation::CreateRoom(CreateRoom { slot: Slot(slot), project, room, metadata, annotations })
@@ -116,7 +116,7 @@ fn room_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-fn queue_operation() -> impl Strategy<Value = Operation> {
+fn any_queue_operation() -> impl Strategy<Value = Operation> {
     let delivery = any::<(u64, u32)>().prop_map(|(item, attempt)| DeliveryId { item, attempt });
     prop_oneof![
         (uid(), queue(), any::<bool>(), participant(), vec(payload(), 0..4), vec((any::<u32>(), item_options()), 0..3))
@@ -129,7 +129,13 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
                 options
             })),
         (uid(), queue(), any::<bool>(), participant(), vec(payload(), 0..4)).prop_map(
-            |(room, queue, create, sender, items)| Operation::SendRun(SendRun { room, queue, create, sender, items })
+            |(room, queue, create, sender, items)| Operation::MergedSends(MergedSends {
+                room,
+                queue,
+                create,
+                sender,
+                items
+            })
         ),
         (uid(), queue(), any::<(bool, bool, bool, u32, u32, u64)>(), "[a-z]{0,9}", receiver()).prop_map(
             |(room, queue, (create, again, take, max_items, window, lease_ms), consumer, receiver)| {
@@ -196,9 +202,13 @@ fn settings() -> impl Strategy<Value = SettingsPatch> {
     )
 }
 
-fn queue_maintenance_operation() -> impl Strategy<Value = Operation> {
+fn any_queue_maintenance_operation() -> impl Strategy<Value = Operation> {
     let deliveries = || vec(any::<(u64, u32)>().prop_map(|(item, attempt)| DeliveryId { item, attempt }), 0..9);
-    let event = prop::sample::select(vec![StreamEvent::Started, StreamEvent::Resumed, StreamEvent::Disconnected]);
+    let event = prop::sample::select(vec![
+        ConsumerStreamEvent::Started,
+        ConsumerStreamEvent::Resumed,
+        ConsumerStreamEvent::Disconnected,
+    ]);
     prop_oneof![
         (uid(), queue(), deliveries(), any::<Option<u64>>(), any::<(bool, bool)>(), "[a-zä]{0,9}").prop_map(
             |(room, queue, deliveries, delay_ms, (reject, release), reason)| Operation::NackDeliveries(
@@ -257,7 +267,7 @@ fn clocks() -> impl Strategy<Value = UpdateClocks> {
     })
 }
 
-fn document_operation() -> impl Strategy<Value = Operation> {
+fn any_document_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (uid(), document()).prop_map(|(room, path)| Operation::CreateDocument(CreateDocument { room, path })),
         (uid(), document(), any::<bool>(), participant(), clocks(), payload()).prop_map(
@@ -312,7 +322,7 @@ fn entry_write() -> impl Strategy<Value = EntryWrite> {
     )
 }
 
-fn state_operation() -> impl Strategy<Value = Operation> {
+fn any_key_value_operation() -> impl Strategy<Value = Operation> {
     prop_oneof![
         (entry_write(), payload(), labels(), any::<Option<u64>>())
             .prop_map(|(write, value, headers, ttl_ms)| PutEntry { write, value, headers, ttl_ms }.into()),
@@ -333,11 +343,11 @@ fn state_operation() -> impl Strategy<Value = Operation> {
 
 pub fn command() -> impl Strategy<Value = Command> {
     let operation = prop_oneof![
-        room_operation(),
-        queue_operation(),
-        queue_maintenance_operation(),
-        document_operation(),
-        state_operation()
+        any_room_operation(),
+        any_queue_operation(),
+        any_queue_maintenance_operation(),
+        any_document_operation(),
+        any_key_value_operation()
     ];
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }

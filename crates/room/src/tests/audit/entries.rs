@@ -29,13 +29,13 @@ impl EntryTables {
         if tag == Tag::StateHeader as u8 {
             self.header = StateHeader::decode(value).unwrap();
         } else if tag == Tag::Entry as u8 {
-            self.entries.insert(keys.parse_entry(key).unwrap(), Entry::decode(value).unwrap());
+            self.entries.insert(keys.parse_entry_key_from_storage_key(key).unwrap(), Entry::decode(value).unwrap());
         } else if tag == Tag::EntryExpiry as u8 {
             self.expiries.insert(keys.parse_entry_expiry(key).unwrap());
         } else if tag == Tag::EntryChange as u8 {
-            self.changes.insert(Keys::parse_revision(key).unwrap(), ChangeRecord::decode(value).unwrap());
+            self.changes.insert(Keys::parse_trailing_revision(key).unwrap(), ChangeRecord::decode(value).unwrap());
         } else if tag == Tag::ChangedEntry as u8 {
-            self.stored_separately.insert(Keys::parse_revision(key).unwrap(), Entry::decode(value).unwrap());
+            self.stored_separately.insert(Keys::parse_trailing_revision(key).unwrap(), Entry::decode(value).unwrap());
         } else {
             panic!("unknown tag {tag}");
         }

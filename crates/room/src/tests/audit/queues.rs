@@ -11,10 +11,10 @@ use crate::codec::Record;
 use crate::keys::{Keys, QueueNumber, QueueTimer, Tag};
 use crate::queue::consumer::ConsumerRecord;
 use crate::queue::delivery_history::MAX_FAILURES;
-use crate::queue::item::{DelayedUntil, ItemGroup, SentMessage};
+use crate::queue::item::{DelayedUntil, ItemGroup, MessageIdRecord};
 use crate::queue::pack::{Bodies, Pack};
 use crate::queue::suspects::{MAX_SUSPECTS, Suspect};
-use crate::queue::{AckedBlock, DeliveryHistory, InFlight, Item, QueueHeader};
+use crate::queue::{AckedBlock, DeliveryHistory, InFlightRecord, Item, QueueHeader};
 
 /// Maximum time by which a queue's timer may fire after the deadline that the timer handles.
 const SPACING_MS: u64 = 20;
@@ -28,7 +28,7 @@ pub(super) struct QueueTables {
     /// Numbers of the items that were never delivered and are stored in packs (records shared by several items).
     fresh: BTreeSet<u64>,
     ready: BTreeMap<u64, (Vec<u8>, DeliveryHistory)>,
-    in_flight: BTreeMap<u64, InFlight>,
+    in_flight: BTreeMap<u64, InFlightRecord>,
     delayed: BTreeMap<u64, (Timestamp, DeliveryHistory)>,
     delayed_until: BTreeMap<u64, Timestamp>,
     /// Storage keys of the items that wait for an earlier item of their group, by item number.
@@ -39,7 +39,7 @@ pub(super) struct QueueTables {
     consumers: BTreeMap<String, ConsumerRecord>,
     expiries: BTreeMap<u64, Timestamp>,
     /// Records of the message ids that the queue remembers for deduplication, by storage key.
-    messages: BTreeMap<Vec<u8>, SentMessage>,
+    messages: BTreeMap<Vec<u8>, MessageIdRecord>,
     to_forget: BTreeMap<Vec<u8>, Timestamp>,
 }
 
@@ -50,9 +50,15 @@ fn add<K: Ord + Clone + Debug, V>(map: &mut BTreeMap<K, V>, key: K, value: V) {
 
 impl QueueTables {
     /// Collects one key and value of the queue. Returns `false` if the key's tag is not a queue tag.
-    pub fn look_at(&mut self, keys: &Keys, (room, queue): (RoomUid, QueueNumber), key: &[u8], value: Bytes) -> bool {
+    pub fn collect_queue_record(
+        &mut self,
+        keys: &Keys,
+        (room, queue): (RoomUid, QueueNumber),
+        key: &[u8],
+        value: Bytes,
+    ) -> bool {
         let (tag, _) = keys.parse_room_data(key).unwrap();
-        let item = || Keys::parse_item(key).unwrap();
+        let item = || Keys::parse_trailing_number(key).unwrap();
         if tag == Tag::QueueHeader as u8 {
             self.header = Some(QueueHeader::decode(value).unwrap());
         } else if tag == Tag::Item as u8 {
@@ -63,8 +69,8 @@ impl QueueTables {
             add(&mut self.bodies, item(), Bodies::decode(value).unwrap());
         } else if tag == Tag::Ready as u8 {
             add(&mut self.ready, item(), (key.to_vec(), DeliveryHistory::decode(value).unwrap()));
-        } else if tag == Tag::InFlight as u8 {
-            add(&mut self.in_flight, item(), InFlight::decode(value).unwrap());
+        } else if tag == Tag::InFlightRecord as u8 {
+            add(&mut self.in_flight, item(), InFlightRecord::decode(value).unwrap());
         } else if tag == Tag::Delayed as u8 {
             let (due, item) = Keys::parse_time_and_item(key).unwrap();
             add(&mut self.delayed, item, (due, DeliveryHistory::decode(value).unwrap()));
@@ -83,8 +89,8 @@ impl QueueTables {
             assert!(value.is_empty());
             let (expires, item) = Keys::parse_time_and_item(key).unwrap();
             add(&mut self.expiries, item, expires);
-        } else if tag == Tag::SentMessage as u8 {
-            add(&mut self.messages, key.to_vec(), SentMessage::decode(value).unwrap());
+        } else if tag == Tag::MessageIdRecord as u8 {
+            add(&mut self.messages, key.to_vec(), MessageIdRecord::decode(value).unwrap());
         } else if tag == Tag::ForgetMessage as u8 {
             assert!(value.is_empty());
             let (at, message) = keys.parse_message_id_expiry_key(key).unwrap();
@@ -101,8 +107,8 @@ impl QueueTables {
         self.audit_item_states(keys, id);
         self.audit_groups(keys, id);
         self.audit_header_counters(header);
-        self.audit_scan_lower_bounds(header);
-        self.audit_messages();
+        self.audit_no_item_lies_before_its_scan_start(header);
+        self.audit_message_id_expiry_index();
         self.audit_timers(header, clock);
     }
 
@@ -116,7 +122,7 @@ impl QueueTables {
             for place in pack.fresh.with(pack.leased()).iter() {
                 let (item, number) = (bodies.item(place).unwrap(), first + u64::from(place));
                 assert_eq!(item.item.len() as u32, pack.sizes[place as usize]);
-                match pack.lease_of(place) {
+                match pack.index_of_lease_holding_item(place) {
                     Some(lease) => {
                         let in_flight = pack.leases[lease].in_flight(pack.sizes[place as usize]);
                         add(&mut self.in_flight, number, in_flight);
@@ -152,7 +158,7 @@ impl QueueTables {
         let waiting =
             self.ready.values().map(|(_, history)| history).chain(self.delayed.values().map(|(_, history)| history));
         for history in waiting.chain(self.in_flight.values().map(|in_flight| &in_flight.history)) {
-            let attempts = history.failures.len() - history.shared_losses();
+            let attempts = history.failures.len() - history.count_crashes_with_several_items();
             assert!(history.failures.len() <= MAX_FAILURES && attempts <= history.tries() as usize);
             assert!(history.released <= history.attempts);
             assert!(history.failures.is_sorted_by(|a, b| a.attempt < b.attempt && a.time <= b.time));
@@ -231,7 +237,7 @@ impl QueueTables {
         assert_eq!(totals.delivered, totals.acked + totals.failed + header.leased, "each delivery ends: {totals:?}");
     }
 
-    fn audit_scan_lower_bounds(&self, header: &QueueHeader) {
+    fn audit_no_item_lies_before_its_scan_start(&self, header: &QueueHeader) {
         for number in self.ready.keys() {
             let level = header.levels[usize::from(self.items[number].priority)];
             assert!(level.from <= *number, "ready item {number} is before {}", level.from);
@@ -245,7 +251,7 @@ impl QueueTables {
         assert!(self.acked.iter().all(acked), "acked items are gone");
     }
 
-    fn audit_messages(&self) {
+    fn audit_message_id_expiry_index(&self) {
         let forget_at: BTreeMap<_, _> =
             self.messages.iter().map(|(key, message)| (key.clone(), message.forget_at)).collect();
         assert_eq!(forget_at, self.to_forget, "messages are remembered just as long as it says");

@@ -27,7 +27,7 @@ fn emitted_changes(effects: Vec<Effect>) -> Vec<String> {
 
 fn count_timers(shard: &Shard) -> usize {
     let keys = Keys::new(GROUP);
-    shard.tables.scan(&keys.due_from(Timestamp(0)), &keys.timer_index_end_key()).count()
+    shard.tables.scan(&keys.first_timer_key_at(Timestamp(0)), &keys.timer_index_end_key()).count()
 }
 
 #[test]

@@ -13,8 +13,8 @@ use crate::operation::{
     PostMessage, PurgeItems, PushUpdate, RecordStreamEvent, RenameDocument, SendItems, UpdateRoom,
 };
 use crate::{
-    Advance, Command, Configure, ItemOptions, MessageRetention, Operation, Origin, Receiver, SessionFrame,
-    SettingsPatch, StreamEvent,
+    Advance, Command, Configure, ConsumerStreamEvent, ItemOptions, MessageRetention, Operation, Origin, Receiver,
+    SessionFrame, SettingsPatch,
 };
 
 impl From<Operation> for Command {
@@ -42,15 +42,15 @@ pub fn delete_room() -> Operation {
 }
 
 pub fn send(bodies: &[&str]) -> Operation {
-    send_with(bodies, ItemOptions::default)
+    send_with_same_options(bodies, ItemOptions::default)
 }
 
 /// Builds a send of items that all have the same options.
-pub fn send_with(bodies: &[&str], options: impl Fn() -> ItemOptions) -> Operation {
-    send_each(&bodies.iter().map(|body| (*body, options())).collect::<Vec<_>>())
+pub fn send_with_same_options(bodies: &[&str], options: impl Fn() -> ItemOptions) -> Operation {
+    send_with_options_per_item(&bodies.iter().map(|body| (*body, options())).collect::<Vec<_>>())
 }
 
-pub fn send_each(items: &[(&str, ItemOptions)]) -> Operation {
+pub fn send_with_options_per_item(items: &[(&str, ItemOptions)]) -> Operation {
     let options = (0..).zip(items).filter(|(_, (_, options))| *options != ItemOptions::default());
     Operation::SendItems(SendItems {
         room: ROOM,
@@ -117,7 +117,7 @@ pub fn stream_lease_command(consumer: &str, max_items: u32, window: u32) -> Oper
 
 /// Builds a command that reports the start, resume or disconnect of a streaming consumer. The consumer belongs to the
 /// participant `ann`.
-pub fn stream_event(consumer: &str, event: StreamEvent) -> Operation {
+pub fn stream_event(consumer: &str, event: ConsumerStreamEvent) -> Operation {
     let (consumer, participant) = (consumer.to_owned(), "ann".parse().unwrap());
     Operation::RecordStreamEvent(RecordStreamEvent { room: ROOM, queue: queue(), consumer, participant, event })
 }
@@ -283,7 +283,7 @@ pub fn save(document: &str, label: &str) -> Operation {
 }
 
 /// Builds a command that saves a document version automatically, as the host does without a user's request.
-pub fn save_automatically(document: &str, bytes: u64) -> Operation {
+pub fn save_automatic_version(document: &str, bytes: u64) -> Operation {
     Operation::CreateVersion(CreateVersion {
         room: ROOM,
         path: path(document),
@@ -312,10 +312,10 @@ pub fn advance(limit: u32) -> Operation {
 }
 
 pub fn frame(sequence: u64, acknowledged: u64, operation: Operation) -> Command {
-    frame_on_stream(1, sequence, acknowledged, operation)
+    frame_with_stream_number(1, sequence, acknowledged, operation)
 }
 
-pub fn frame_on_stream(attachment: u64, sequence: u64, acknowledged: u64, operation: Operation) -> Command {
+pub fn frame_with_stream_number(attachment: u64, sequence: u64, acknowledged: u64, operation: Operation) -> Command {
     let origin = Origin::Session(SessionFrame {
         room: ROOM,
         session: SESSION,

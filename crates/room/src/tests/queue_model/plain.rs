@@ -13,8 +13,8 @@ use conclave_types::{DeliveryId, Revision, Timestamp};
 
 use crate::read::ItemView;
 use crate::{
-    CancelResult, DeadLetter, DeadReason, DeliveryResult, Failure, FailureKind, ItemOptions, NotBefore, Outcome,
-    QueueSettings, QueueState, Refusal, SettingsPatch, StreamEvent,
+    CancelResult, ConsumerStreamEvent, DeadLetter, DeadLetterReason, DeliveryResult, Failure, FailureKind, ItemOptions,
+    NotBefore, Outcome, QueueSettings, QueueState, Refusal, SettingsPatch,
 };
 
 pub use queue::{Item, Place, Queue};
@@ -25,7 +25,7 @@ pub const STREAM: u64 = 4;
 
 /// The way in which an item was finally removed. Each item ends exactly once.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub enum ItemEnd {
+pub enum ItemRemovalReason {
     Acked,
     Taken,
     Expired,
@@ -37,7 +37,7 @@ pub enum ItemEnd {
 #[derive(Debug, Clone, Default)]
 pub struct Model {
     pub queues: BTreeMap<String, Queue>,
-    pub item_ends: BTreeMap<Bytes, ItemEnd>,
+    pub item_ends: BTreeMap<Bytes, ItemRemovalReason>,
     pub now: u64,
     pub revision: u64,
     /// The highest number of an item in a queue that was deleted.
@@ -75,7 +75,7 @@ impl Model {
         Queue { last: self.last_item, ..Queue::default() }
     }
 
-    fn record_item_removal(&mut self, body: Bytes, item_end: ItemEnd) {
+    fn record_item_removal(&mut self, body: Bytes, item_end: ItemRemovalReason) {
         assert_eq!(self.item_ends.insert(body, item_end), None, "an item ends once");
     }
 
@@ -131,7 +131,7 @@ impl Model {
                 queue.messages.insert(id.clone(), (queue.last, now + window));
             }
         }
-        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Dropped));
+        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Dropped));
         Outcome::Sent { first_item, revision: self.next_revision(true), duplicates }
     }
 
@@ -168,7 +168,7 @@ impl Model {
             }
         }
         let (mut taken, mut expired) = (Vec::new(), Vec::new());
-        let suspect = if most > 0 && suspects > 0 { queue.next_suspect(now, &mut expired) } else { None };
+        let suspect = if most > 0 && suspects > 0 { queue.take_next_suspected_item(now, &mut expired) } else { None };
         let is_suspect = suspect.is_some() && !is_stream;
         most = if suspect.is_some() { 1 } else { most };
         while taken.len() < most
@@ -193,8 +193,8 @@ impl Model {
             gone.extend(taken.iter().map(|(number, _)| queue.remove(*number).body));
         }
         self.next_revision(!taken.is_empty() || !expired.is_empty());
-        expired.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Expired));
-        gone.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Taken));
+        expired.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Expired));
+        gone.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Taken));
         taken
     }
 
@@ -203,7 +203,7 @@ impl Model {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let (mut results, mut current) = (Vec::new(), Vec::new());
         for (index, delivery) in (0..).zip(deliveries) {
-            match queue.check_delivery(now, (delivery.item, delivery.attempt)) {
+            match queue.expected_settle_result(now, (delivery.item, delivery.attempt)) {
                 None => return Outcome::Refused(Refusal::DeliveryUnknown { index }),
                 Some(DeliveryResult::Done) if current.contains(&delivery.item) => {
                     results.push(DeliveryResult::AlreadyDone);
@@ -229,7 +229,7 @@ impl Model {
                     let item = queue.remove(number);
                     queue.acked.insert(number, (item.attempts, now));
                     queue.totals.acked += 1;
-                    self.record_item_removal(item.body, ItemEnd::Acked);
+                    self.record_item_removal(item.body, ItemRemovalReason::Acked);
                 }
                 Settlement::Nack(delay) => self.fail(name, number, FailureKind::Nacked, *delay, None),
                 Settlement::Release(delay) => {
@@ -242,7 +242,7 @@ impl Model {
     }
 
     /// Records that the client of a streaming consumer started, resumed or disconnected.
-    pub fn record_stream_event(&mut self, name: &str, consumer: &str, event: StreamEvent) -> Outcome {
+    pub fn record_stream_event(&mut self, name: &str, consumer: &str, event: ConsumerStreamEvent) -> Outcome {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };
         let mut held = Vec::new();
         for (number, item) in &mut queue.items {
@@ -258,9 +258,9 @@ impl Model {
             let is_cause = is_single || is_suspect;
             let kind = if is_cause { FailureKind::ConsumerLost } else { FailureKind::SharedLoss };
             match event {
-                StreamEvent::Disconnected => *lost = Some(kind),
-                StreamEvent::Resumed => *lost = None,
-                StreamEvent::Started => failed.extend(lost.map(|kind| (number, kind))),
+                ConsumerStreamEvent::Disconnected => *lost = Some(kind),
+                ConsumerStreamEvent::Resumed => *lost = None,
+                ConsumerStreamEvent::Started => failed.extend(lost.map(|kind| (number, kind))),
             }
         }
         self.next_revision(!failed.is_empty());
@@ -292,7 +292,7 @@ impl Model {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.record_item_removal(body, ItemEnd::Expired);
+            return self.record_item_removal(body, ItemRemovalReason::Expired);
         }
         let own = format!("{name}.dead");
         let graves = queue.settings.dead_letter_queue.as_ref().map_or(own, |graves| graves.to_string());
@@ -303,7 +303,11 @@ impl Model {
         if dies && item.dead.is_none() && graves != name {
             queue.totals.dead += 1;
             let item = queue.remove(number);
-            let reason = if kind == FailureKind::Rejected { DeadReason::Rejected } else { DeadReason::TooManyAttempts };
+            let reason = if kind == FailureKind::Rejected {
+                DeadLetterReason::Rejected
+            } else {
+                DeadLetterReason::TooManyAttempts
+            };
             return self.dead_letter(name, number, item, reason, &graves, letter);
         }
         let wait = match kind {
@@ -323,7 +327,7 @@ impl Model {
         if item.is_over(now) {
             queue.totals.expired += 1;
             let body = queue.remove(number).body;
-            return self.record_item_removal(body, ItemEnd::Expired);
+            return self.record_item_removal(body, ItemRemovalReason::Expired);
         }
         queue.requeue_after_failure(number, wait, now);
     }
@@ -333,7 +337,7 @@ impl Model {
         name: &str,
         number: u64,
         item: Item,
-        reason: DeadReason,
+        reason: DeadLetterReason,
         graves: &str,
         letter: Option<u64>,
     ) {
@@ -382,7 +386,7 @@ impl Model {
         }
         queue.totals.removed += bodies.len() as u64;
         let revision = self.next_revision(!bodies.is_empty());
-        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Cancelled));
+        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Cancelled));
         Outcome::ItemsCancelled { results, revision }
     }
 
@@ -438,7 +442,7 @@ impl Model {
         source.totals.removed += moved;
         let left = (source.order().len() + source.behind()) as u64;
         self.queues = queues;
-        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Dropped));
+        dropped.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Dropped));
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
@@ -459,7 +463,7 @@ impl Model {
         assert!(purged <= u64::from(most) && (purged > 0 || waited == 0), "a purge of {purged} among {waited}");
         queue.totals.removed += purged;
         let left = queue.waiting();
-        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemEnd::Purged));
+        bodies.into_iter().for_each(|body| self.record_item_removal(body, ItemRemovalReason::Purged));
         Outcome::ItemsPurged { purged, left, revision: self.next_revision(purged > 0) }
     }
 

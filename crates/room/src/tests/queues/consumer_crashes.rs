@@ -4,7 +4,7 @@ mod expired_leases;
 
 use super::super::audit::audit;
 use super::super::harness::*;
-use crate::{FailureKind, Outcome, Overflow, SettingsPatch, StreamEvent};
+use crate::{ConsumerStreamEvent, FailureKind, Outcome, Overflow, SettingsPatch};
 
 /// Time for which an item waits for an idle consumer after one crash of a consumer that held several items.
 const ISOLATION_MS: u64 = 20_000;
@@ -27,9 +27,9 @@ fn streamed(shard: &mut Shard, consumer: &str, window: u32) -> Vec<(u64, u32)> {
 
 /// Disconnects the client of a consumer's stream and starts another client under the same name.
 fn restart_client(shard: &mut Shard, consumer: &str) {
-    assert_eq!(shard.run(stream_event(consumer, StreamEvent::Disconnected)), Outcome::Advanced { more: false });
+    assert_eq!(shard.run(stream_event(consumer, ConsumerStreamEvent::Disconnected)), Outcome::Advanced { more: false });
     audit(&shard.tables);
-    assert_eq!(shard.run(stream_event(consumer, StreamEvent::Started)), Outcome::Advanced { more: false });
+    assert_eq!(shard.run(stream_event(consumer, ConsumerStreamEvent::Started)), Outcome::Advanced { more: false });
     audit(&shard.tables);
 }
 
@@ -139,7 +139,7 @@ fn ready_item_of_higher_priority_is_delivered_before_items_suspected_of_a_crash(
     let mut shard = sent(attempts(1), 2);
     streamed(&mut shard, "w", 2);
     restart_client(&mut shard, "w");
-    shard.run(send_with(&["urgent"], || priority(5)));
+    shard.run(send_with_same_options(&["urgent"], || priority(5)));
     assert_eq!(streamed(&mut shard, "w", 2), [(3, 1)]);
     shard.run(ack(&[(3, 1)]));
     assert_eq!(streamed(&mut shard, "w", 2), [(1, 2)]);
@@ -148,7 +148,7 @@ fn ready_item_of_higher_priority_is_delivered_before_items_suspected_of_a_crash(
 #[test]
 fn items_suspected_of_a_crash_are_delivered_by_priority() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("low", priority(0)), ("urgent", priority(9)), ("high", priority(5))]));
+    shard.run(send_with_options_per_item(&[("low", priority(0)), ("urgent", priority(9)), ("high", priority(5))]));
     assert_eq!(streamed(&mut shard, "w", 3), [(2, 1), (3, 1), (1, 1)]);
     restart_client(&mut shard, "w");
     for item in [2, 3, 1] {
@@ -173,7 +173,12 @@ fn full_queue_drops_an_item_suspected_of_a_crash_if_nothing_is_ready() {
 fn items_of_a_group_stay_in_order_after_a_consumer_crash() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(2)));
-    shard.run(send_each(&[("a1", group("a")), ("a2", group("a")), ("b1", group("b")), ("b2", group("b"))]));
+    shard.run(send_with_options_per_item(&[
+        ("a1", group("a")),
+        ("a2", group("a")),
+        ("b1", group("b")),
+        ("b2", group("b")),
+    ]));
     assert_eq!(streamed(&mut shard, "w", 9), [(1, 1), (3, 1)]);
     restart_client(&mut shard, "w");
     assert_eq!(shard.places("jobs"), (0, 0, 2, 2));
@@ -195,11 +200,11 @@ fn items_of_a_group_stay_in_order_after_a_consumer_crash() {
 fn resumed_client_keeps_its_deliveries() {
     let mut shard = sent(attempts(1), 3);
     streamed(&mut shard, "w", 3);
-    shard.run(stream_event("w", StreamEvent::Disconnected));
-    shard.run(stream_event("w", StreamEvent::Resumed));
+    shard.run(stream_event("w", ConsumerStreamEvent::Disconnected));
+    shard.run(stream_event("w", ConsumerStreamEvent::Resumed));
     audit(&shard.tables);
     let before = shard.tables.dump();
-    assert_eq!(shard.run(stream_event("w", StreamEvent::Started)), Outcome::Advanced { more: false });
+    assert_eq!(shard.run(stream_event("w", ConsumerStreamEvent::Started)), Outcome::Advanced { more: false });
     assert_eq!(shard.tables.dump(), before, "a start without a disconnect changes nothing");
     assert_eq!(results(shard.run(ack(&[(1, 1), (2, 1), (3, 1)]))).len(), 3);
     assert_eq!(shard.places("jobs"), (0, 0, 0, 0));
@@ -209,7 +214,7 @@ fn resumed_client_keeps_its_deliveries() {
 fn disconnected_client_can_still_ack_and_extend() {
     let mut shard = sent(attempts(1), 3);
     streamed(&mut shard, "w", 3);
-    shard.run(stream_event("w", StreamEvent::Disconnected));
+    shard.run(stream_event("w", ConsumerStreamEvent::Disconnected));
     assert_eq!(results(shard.run(ack(&[(2, 1)]))), [crate::DeliveryResult::Done]);
     shard.run(extend(&[(3, 1)], 60_000));
     audit(&shard.tables);
@@ -237,9 +242,9 @@ fn restarting_a_consumer_ends_at_most_128_of_its_old_leases_per_command() {
     for _ in 0..3 {
         assert_eq!(leased(shard.run(stream_lease_command("w", 100, 300))).len(), 100);
     }
-    shard.run(stream_event("w", StreamEvent::Disconnected));
+    shard.run(stream_event("w", ConsumerStreamEvent::Disconnected));
     for more in [true, true, false] {
-        assert_eq!(shard.run(stream_event("w", StreamEvent::Started)), Outcome::Advanced { more });
+        assert_eq!(shard.run(stream_event("w", ConsumerStreamEvent::Started)), Outcome::Advanced { more });
         audit(&shard.tables);
     }
     assert_eq!(shard.places("jobs"), (172, 0, 128, 0), "the header lists 128 suspects");

@@ -3,15 +3,15 @@ use conclave_types::{Revision, Timestamp};
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{
-    ChangeKind, DeadLetter, DeadReason, DeliveredItem, DeliveryResult, Endings, Failure, FailureKind, ItemOptions,
-    Receiver, SettingsPatch,
+    ChangeKind, DeadLetter, DeadLetterReason, DeliveredItem, DeliveryResult, Endings, Failure, FailureKind,
+    ItemOptions, Receiver, SettingsPatch,
 };
 
 fn attempts(most: u32) -> SettingsPatch {
     SettingsPatch { max_attempts: Some(most), ..SettingsPatch::default() }
 }
 
-fn dead_letters_to(queue: Option<&str>) -> SettingsPatch {
+fn settings_with_dead_letter_queue(queue: Option<&str>) -> SettingsPatch {
     let dead_letter_queue = Some(queue.map(|name| name.parse().unwrap()));
     SettingsPatch { dead_letter_queue, ..SettingsPatch::default() }
 }
@@ -26,7 +26,7 @@ fn letters(shard: &mut Shard, queue: &str) -> Vec<(DeliveredItem, DeadLetter)> {
 fn item_is_dead_lettered_after_max_attempts() {
     let mut shard = Shard::with_room();
     shard.run(make(attempts(3)));
-    shard.run(send_with(&["a"], || priority(7)));
+    shard.run(send_with_same_options(&["a"], || priority(7)));
     shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.wait(10);
     shard.run(nack(&[(1, 1)], None));
@@ -62,7 +62,7 @@ fn item_is_dead_lettered_after_max_attempts() {
             queue: queue(),
             item: 1,
             time: Timestamp(START + 1_021),
-            reason: DeadReason::TooManyAttempts,
+            reason: DeadLetterReason::TooManyAttempts,
             attempts: 3,
             group: None,
             failures: vec![
@@ -88,7 +88,7 @@ fn nack_of_the_last_attempt_moves_the_item_to_the_dead_letter_queue_immediately(
     shard.run(nack(&[(1, 1)], Some(5_000)));
     assert_eq!(shard.revision(), before + 1);
     assert_eq!((shard.places("jobs"), shard.places("jobs.dead")), ((0, 0, 0, 0), (1, 0, 0, 0)));
-    assert_eq!(letters(&mut shard, "jobs.dead")[0].1.reason, DeadReason::TooManyAttempts);
+    assert_eq!(letters(&mut shard, "jobs.dead")[0].1.reason, DeadLetterReason::TooManyAttempts);
 }
 
 #[test]
@@ -103,7 +103,7 @@ fn rejected_item_is_dead_lettered_regardless_of_attempts() {
     let letters = letters(&mut shard, "jobs.dead");
     assert_eq!(letters.iter().map(|letter| letter.1.item).collect::<Vec<_>>(), [2, 1], "in the order of the command");
     for (_, dead) in letters {
-        assert_eq!((dead.reason, dead.attempts), (DeadReason::Rejected, 1));
+        assert_eq!((dead.reason, dead.attempts), (DeadLetterReason::Rejected, 1));
         let [failure] = &dead.failures[..] else { panic!("one failure") };
         assert_eq!((failure.kind, &failure.reason[..]), (FailureKind::Rejected, "no use"));
     }
@@ -129,12 +129,12 @@ fn item_without_an_attempt_limit_is_always_retried_and_records_its_newest_failur
 #[test]
 fn dead_letters_go_to_the_configured_queue() {
     let mut shard = Shard::with_room();
-    shard.run(make(dead_letters_to(Some("graves"))));
+    shard.run(make(settings_with_dead_letter_queue(Some("graves"))));
     shard.run(send(&["a", "b"]));
     shard.lease(2);
     shard.run(reject(&[(1, 1)]));
     assert_eq!(letters(&mut shard, "graves")[0].1.queue, queue());
-    shard.run(configure(dead_letters_to(None)));
+    shard.run(configure(settings_with_dead_letter_queue(None)));
     shard.run(reject(&[(2, 1)]));
     assert_eq!(shard.places("jobs.dead"), (1, 0, 0, 0));
     audit(&shard.tables);
@@ -145,7 +145,7 @@ fn closed_or_full_queue_still_accepts_dead_letters() {
     let mut shard = Shard::with_room();
     let closed = SettingsPatch { state: Some(crate::QueueState::Closed), max_items: Some(1), ..attempts(5) };
     shard.run(on("graves", make(closed.clone())));
-    shard.run(make(dead_letters_to(Some("graves"))));
+    shard.run(make(settings_with_dead_letter_queue(Some("graves"))));
     shard.run(send(&["a", "b"]));
     shard.lease(2);
     let applied = shard.entry(vec![reject(&[(1, 1), (2, 1)]).into()]);
@@ -182,7 +182,7 @@ fn long_queue_name_is_truncated_to_fit_the_dead_letter_suffix() {
 #[test]
 fn dead_letter_is_not_dead_lettered_again() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a"], || priority(3)));
+    shard.run(send_with_same_options(&["a"], || priority(3)));
     shard.lease(1);
     shard.run(reject(&[(1, 1)]));
     shard.run(on("jobs.dead", configure(attempts(2))));
@@ -211,7 +211,7 @@ fn item_sent_directly_to_a_dead_letter_queue_can_be_dead_lettered() {
 fn dead_letters_expire_after_the_retention_time_of_the_dead_letter_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("jobs.dead", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
-    shard.run(send_with(&["a"], || ItemOptions { ttl_ms: Some(100), ..group("g") }));
+    shard.run(send_with_same_options(&["a"], || ItemOptions { ttl_ms: Some(100), ..group("g") }));
     shard.lease(1);
     shard.wait(50);
     shard.run(reject(&[(1, 1)]));

@@ -19,7 +19,7 @@ fn names(shard: &Shard) -> Vec<String> {
 fn only_an_empty_queue_can_be_deleted() {
     let mut shard = Shard::with_room();
     assert_eq!(shard.run(delete_queue()), Outcome::Refused(Refusal::QueueNotFound));
-    shard.run(send_with(&["a", "b"], || message("m")));
+    shard.run(send_with_same_options(&["a", "b"], || message("m")));
     assert_eq!(shard.run(delete_queue()), Outcome::Refused(Refusal::QueueNotEmpty));
     shard.lease(9);
     assert_eq!(shard.run(delete_queue()), Outcome::Refused(Refusal::QueueNotEmpty), "what is held counts");
@@ -39,11 +39,11 @@ fn only_an_empty_queue_can_be_deleted() {
 fn deleted_queue_leaves_no_keys_after_its_records_expire() {
     let mut shard = Shard::with_room();
     let empty = shard.tables.dump().len();
-    shard.run(send_with(&["a"], || message("m")));
+    shard.run(send_with_same_options(&["a"], || message("m")));
     shard.lease(1);
     shard.run(ack(&[(1, 1)]));
     shard.run(delete_queue());
-    let told = |shard: &Shard| read::queues_changed(&shard.tables, GROUP, ROOM, Revision(1)).unwrap();
+    let told = |shard: &Shard| read::queues_changed_after(&shard.tables, GROUP, ROOM, Revision(1)).unwrap();
     shard.wait(10 * MINUTE - 1);
     shard.advance();
     audit(&shard.tables);

@@ -9,7 +9,12 @@ fn of(name: &str, priority: u8) -> ItemOptions {
 #[test]
 fn items_of_a_group_are_delivered_one_after_the_other() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("a1", group("a")), ("a2", group("a")), ("b1", group("b")), ("x", priority(0))]));
+    shard.run(send_with_options_per_item(&[
+        ("a1", group("a")),
+        ("a2", group("a")),
+        ("b1", group("b")),
+        ("x", priority(0)),
+    ]));
     assert_eq!(shard.places("jobs"), (3, 0, 0, 1));
     let first = shard.lease(9);
     assert_eq!(ids(&first), [(1, 1), (3, 1), (4, 1)]);
@@ -21,17 +26,17 @@ fn items_of_a_group_are_delivered_one_after_the_other() {
     assert_eq!(ids(&shard.lease(9)), [(2, 1)]);
     shard.run(ack(&[(2, 1), (3, 1), (4, 1)]));
     audit(&shard.tables);
-    shard.run(send_with(&["a3"], || group("a")));
+    shard.run(send_with_same_options(&["a3"], || group("a")));
     assert_eq!(ids(&shard.lease(9)), [(5, 1)], "a group without items begins anew");
 }
 
 #[test]
 fn priority_does_not_reorder_a_group() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("first", of("g", 0)), ("second", of("g", 9)), ("other", priority(5))]));
+    shard.run(send_with_options_per_item(&[("first", of("g", 0)), ("second", of("g", 9)), ("other", priority(5))]));
     assert_eq!(ids(&shard.lease(9)), [(3, 1), (1, 1)]);
     shard.run(ack(&[(1, 1)]));
-    shard.run(send_with(&["late"], || priority(5)));
+    shard.run(send_with_same_options(&["late"], || priority(5)));
     assert_eq!(ids(&shard.lease(9)), [(2, 1), (4, 1)], "at the head, it has its own priority");
     audit(&shard.tables);
 }
@@ -39,7 +44,7 @@ fn priority_does_not_reorder_a_group() {
 #[test]
 fn failed_item_stays_first_in_its_group() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a", "b"], || group("g")));
+    shard.run(send_with_same_options(&["a", "b"], || group("g")));
     shard.lease(9);
     shard.run(nack(&[(1, 1)], None));
     assert_eq!(ids(&shard.lease(9)), [(1, 2)]);
@@ -97,7 +102,7 @@ fn next_item_of_a_group_becomes_ready_after_any_kind_of_removal_of_the_first() {
     for (way, go) in ways {
         let mut shard = Shard::with_room();
         let short = ItemOptions { ttl_ms: Some(1_000), ..group("g") };
-        shard.run(send_each(&[("a", short), ("b", group("g")), ("c", group("g"))]));
+        shard.run(send_with_options_per_item(&[("a", short), ("b", group("g")), ("c", group("g"))]));
         go(&mut shard);
         audit(&shard.tables);
         assert_eq!(shard.places("jobs"), (1, 0, 0, 1), "{way}");
@@ -110,7 +115,7 @@ fn next_item_of_a_group_becomes_ready_after_any_kind_of_removal_of_the_first() {
 #[test]
 fn cancelling_a_middle_item_of_a_group_makes_no_item_ready() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a", "b", "c"], || group("g")));
+    shard.run(send_with_same_options(&["a", "b", "c"], || group("g")));
     shard.run(cancel(&[2]));
     assert_eq!(shard.places("jobs"), (1, 0, 0, 1));
     audit(&shard.tables);
@@ -123,7 +128,7 @@ fn cancelling_a_middle_item_of_a_group_makes_no_item_ready() {
 fn delayed_item_blocks_only_its_own_group() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..group("g") };
-    shard.run(send_each(&[("a", late), ("b", group("g")), ("c", group("h"))]));
+    shard.run(send_with_options_per_item(&[("a", late), ("b", group("g")), ("c", group("h"))]));
     assert_eq!(shard.places("jobs"), (1, 0, 1, 1));
     assert_eq!(ids(&shard.lease(9)), [(3, 1)]);
     shard.wait(500);
@@ -136,7 +141,7 @@ fn delayed_item_blocks_only_its_own_group() {
 fn when_the_first_item_of_a_group_expires_the_next_is_delivered_in_send_order() {
     let mut shard = Shard::with_room();
     let short = ItemOptions { ttl_ms: Some(10), ..group("g") };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("a", short),
         ("x", priority(0)),
         ("b", group("g")),
@@ -154,7 +159,7 @@ fn when_the_first_item_of_a_group_expires_the_next_is_delivered_in_send_order() 
 fn when_the_first_item_of_a_group_expires_the_next_is_delivered_by_its_priority() {
     let mut shard = Shard::with_room();
     let short = |priority| ItemOptions { ttl_ms: Some(10), ..of("g", priority) };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("a", short(5)),
         ("b", short(9)),
         ("c", of("g", 9)),
@@ -173,7 +178,7 @@ fn group_names_that_differ_in_any_byte_are_separate_groups() {
     let mut shard = Shard::with_room();
     let names = ["", "g", "g\0", "g\0\0", "\0", "h", "gh"];
     let items: Vec<_> = names.iter().chain(&names).map(|name| ("x", group(name))).collect();
-    shard.run(send_each(&items));
+    shard.run(send_with_options_per_item(&items));
     assert_eq!(shard.places("jobs"), (7, 0, 0, 7));
     audit(&shard.tables);
     shard.lease(9);
@@ -190,7 +195,7 @@ fn dropping_the_first_item_of_a_group_makes_the_next_ready() {
         overflow: Some(crate::Overflow::DropOldest),
         ..SettingsPatch::default()
     }));
-    shard.run(send_with(&["a", "b", "c"], || group("g")));
+    shard.run(send_with_same_options(&["a", "b", "c"], || group("g")));
     shard.run(send(&["x", "y"]));
     assert_eq!(ids(&shard.lease(9)), [(3, 1), (4, 1), (5, 1)]);
     assert_eq!(shard.view("jobs").totals.dropped, 2);

@@ -166,7 +166,12 @@ fn retried_receive_does_not_return_an_expired_lease() {
 #[test]
 fn at_most_once_receive_deletes_items_immediately() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("a", priority(0)), ("b", ttl(9_000)), ("c", priority(5)), ("d", priority(0))]));
+    shard.run(send_with_options_per_item(&[
+        ("a", priority(0)),
+        ("b", ttl(9_000)),
+        ("c", priority(5)),
+        ("d", priority(0)),
+    ]));
     let taken = leased(shard.run(take(3)));
     assert_eq!(ids(&taken), [(3, 1), (1, 1), (2, 1)]);
     assert!(taken.iter().all(|delivery| delivery.deadline.0 == START));
@@ -194,7 +199,7 @@ fn at_most_once_receive_ignores_the_in_flight_limit() {
 #[test]
 fn expired_item_is_not_delivered() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("a", ttl(10)), ("b", ttl(20)), ("c", ttl(10)), ("d", priority(0))]));
+    shard.run(send_with_options_per_item(&[("a", ttl(10)), ("b", ttl(20)), ("c", ttl(10)), ("d", priority(0))]));
     shard.wait(10);
     assert_eq!(ids(&shard.lease(2)), [(2, 1), (4, 1)], "it lives up to, not including, its end");
     assert_eq!(shard.view("jobs").totals.expired, 2);
@@ -205,7 +210,7 @@ fn expired_item_is_not_delivered() {
 fn lease_command_that_gives_up_skipping_expired_items_wakes_consumers_to_retry() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
-        shard.run(send_with(&["short"; 100], || ttl(10)));
+        shard.run(send_with_same_options(&["short"; 100], || ttl(10)));
     }
     shard.run(send(&["long"]));
     shard.wait(10);
@@ -221,7 +226,7 @@ fn lease_reads_only_the_items_it_delivers() {
     let mut shard = Shard::with_room();
     // Send every item with a priority, because an item with a priority is stored in a record of its own. The test
     // deletes the record of `low` to prove that the lease command does not read that record.
-    shard.run(send_each(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
+    shard.run(send_with_options_per_item(&[("low", priority(1)), ("high", priority(2)), ("high too", priority(2))]));
     let low = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 1);
     assert!(crate::TableReads::get(&shard.tables, &low).unwrap().is_some(), "the item has its own record");
     shard.tables.write(vec![(low, None)]);
@@ -232,7 +237,7 @@ fn lease_reads_only_the_items_it_delivers() {
 fn leasing_items_of_mixed_priorities_skips_no_item() {
     let mut shard = Shard::with_room();
     for round in 0..20u8 {
-        shard.run(send_with(&["x", "y"], || priority(round % 10)));
+        shard.run(send_with_same_options(&["x", "y"], || priority(round % 10)));
         let taken = leased(shard.run(lease_command_for_consumer(&round.to_string(), 1, 0)));
         assert_eq!(taken.len(), 1);
         if round % 2 == 0 {
@@ -265,7 +270,7 @@ fn delivery_returned_unprocessed_does_not_count_as_an_attempt() {
     let mut shard = Shard::with_room();
     let settings = SettingsPatch { max_attempts: Some(2), backoff_ms: Some(100), ..SettingsPatch::default() };
     shard.run(make(settings));
-    shard.run(send_each(&[("plain", priority(0)), ("special", priority(3))]));
+    shard.run(send_with_options_per_item(&[("plain", priority(0)), ("special", priority(3))]));
     for attempt in 1..=5 {
         assert_eq!(ids(&shard.lease(9)), [(2, attempt), (1, attempt)], "each delivery has its own number");
         let nacking = results(shard.run(release(&[(1, attempt), (2, attempt)], None)));

@@ -20,7 +20,7 @@ fn purged(purged: u64, left: u64, revision: u64) -> Outcome {
 fn cancel_removes_waiting_items_but_not_leased_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("held", priority(9)),
         ("ready", priority(4)),
         ("late", late),
@@ -55,7 +55,12 @@ fn cancelling_only_leased_or_missing_items_changes_nothing() {
 fn move_appends_ready_items_to_the_destination_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("other", send(&["before"])));
-    shard.run(send_each(&[("a", priority(0)), ("b", priority(9)), ("c", ttl(1_000)), ("d", priority(0))]));
+    shard.run(send_with_options_per_item(&[
+        ("a", priority(0)),
+        ("b", priority(9)),
+        ("c", ttl(1_000)),
+        ("d", priority(0)),
+    ]));
     shard.lease(1);
     shard.run(nack(&[(2, 1)], None));
     shard.wait(5);
@@ -130,7 +135,7 @@ fn move_obeys_the_limits_and_state_of_the_destination_queue() {
 #[test]
 fn move_preserves_the_order_of_a_group() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["1", "2", "3"], || group("g")));
+    shard.run(send_with_same_options(&["1", "2", "3"], || group("g")));
     assert_eq!(shard.run(move_items(Some("other"), 9)), moved(1, 2, 3), "the next is ready once the head has gone");
     assert_eq!(shard.run(move_items(Some("other"), 9)), moved(1, 1, 4));
     audit(&shard.tables);
@@ -165,7 +170,10 @@ fn redrive_returns_dead_letters_to_their_original_queues() {
         || SettingsPatch { dead_letter_queue: Some(Some("graves".parse().unwrap())), ..SettingsPatch::default() };
     for name in ["jobs", "other"] {
         shard.run(on(name, make(graves())));
-        shard.run(on(name, send_each(&[("a", ItemOptions { priority: 6, ..group("g") }), ("b", group("g"))])));
+        shard.run(on(
+            name,
+            send_with_options_per_item(&[("a", ItemOptions { priority: 6, ..group("g") }), ("b", group("g"))]),
+        ));
         shard.run(on(name, lease(1)));
         shard.run(on(name, reject(&[(1, 1)])));
     }
@@ -193,7 +201,7 @@ fn redrive_returns_dead_letters_to_their_original_queues() {
 #[test]
 fn redrive_skips_items_that_are_not_dead_letters() {
     let mut shard = Shard::with_room();
-    shard.run(on("jobs.dead", send_with(&["ordinary"; 5], || priority(9))));
+    shard.run(on("jobs.dead", send_with_same_options(&["ordinary"; 5], || priority(9))));
     shard.run(send(&["a", "b"]));
     shard.lease(2);
     shard.run(reject(&[(1, 1), (2, 1)]));
@@ -240,7 +248,7 @@ fn redrive_skips_dead_letters_whose_original_queue_is_closed_or_full() {
 fn moved_item_expires_within_the_retention_of_the_destination_queue() {
     let mut shard = Shard::with_room();
     shard.run(on("other", make(SettingsPatch { retention_ms: Some(Some(500)), ..SettingsPatch::default() })));
-    shard.run(send_each(&[("for ever", priority(0)), ("short", ttl(100)), ("long", ttl(9_000))]));
+    shard.run(send_with_options_per_item(&[("for ever", priority(0)), ("short", ttl(100)), ("long", ttl(9_000))]));
     shard.run(move_items(Some("other"), 9));
     for (wait, left) in [(99, 3), (1, 2), (399, 2), (1, 0)] {
         shard.wait(wait);
@@ -253,7 +261,7 @@ fn moved_item_expires_within_the_retention_of_the_destination_queue() {
 #[test]
 fn message_id_of_a_cancelled_item_can_be_reused() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("a", message("m")),
         ("b", message("n")),
         ("c", ItemOptions { priority: 3, ..message("o") }),
@@ -261,7 +269,7 @@ fn message_id_of_a_cancelled_item_can_be_reused() {
     shard.wait(5);
     shard.run(cancel(&[1, 3]));
     audit(&shard.tables);
-    let again = shard.run(send_each(&[("a", message("m")), ("b", message("n")), ("c", message("o"))]));
+    let again = shard.run(send_with_options_per_item(&[("a", message("m")), ("b", message("n")), ("c", message("o"))]));
     assert_eq!(again, Outcome::Sent { first_item: 4, revision: Revision(4), duplicates: vec![1] });
     audit(&shard.tables);
     shard.wait(20 * MINUTE);
@@ -283,13 +291,13 @@ fn message_ids_of_purged_items_can_be_reused_from_feature_level_2_on() {
     for (level, still_known) in [(FeatureLevel::LATEST, vec![0]), (FeatureLevel::FIRST, (0..6).collect())] {
         let mut shard = Shard::with_room();
         shard.level = level;
-        shard.run(send_each(&all[..1]));
+        shard.run(send_with_options_per_item(&all[..1]));
         shard.lease(1);
         shard.wait(5);
-        shard.run(send_each(&all[1..]));
+        shard.run(send_with_options_per_item(&all[1..]));
         while !matches!(shard.run(purge(1_000)), Outcome::ItemsPurged { left: 0, .. }) {}
         audit(&shard.tables);
-        let Outcome::Sent { duplicates, .. } = shard.run(send_each(&all)) else { panic!("not sent") };
+        let Outcome::Sent { duplicates, .. } = shard.run(send_with_options_per_item(&all)) else { panic!("not sent") };
         assert_eq!(duplicates, still_known, "level {level}");
         audit(&shard.tables);
     }
@@ -299,7 +307,7 @@ fn message_ids_of_purged_items_can_be_reused_from_feature_level_2_on() {
 fn dead_letter_moved_back_to_its_queue_gets_a_new_expiry_time() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { retention_ms: Some(Some(700)), ..SettingsPatch::default() }));
-    shard.run(send_with(&["a"], || ttl(100)));
+    shard.run(send_with_same_options(&["a"], || ttl(100)));
     shard.lease(1);
     shard.run(reject(&[(1, 1)]));
     shard.wait(5_000);
@@ -318,7 +326,12 @@ fn dead_letter_moved_back_to_its_queue_gets_a_new_expiry_time() {
 fn move_skips_leased_and_delayed_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
-    shard.run(send_each(&[("held", priority(9)), ("late", late), ("head", group("g")), ("behind", group("g"))]));
+    shard.run(send_with_options_per_item(&[
+        ("held", priority(9)),
+        ("late", late),
+        ("head", group("g")),
+        ("behind", group("g")),
+    ]));
     shard.lease(1);
     assert_eq!(shard.run(move_items(Some("other"), 9)), moved(1, 1, 4));
     assert_eq!(shard.places("jobs"), (1, 1, 1, 0));
@@ -330,7 +343,7 @@ fn move_skips_leased_and_delayed_items() {
 fn purge_discards_waiting_items_and_keeps_leased_items() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("held", group("g")),
         ("behind", group("g")),
         ("behind too", group("g")),
@@ -380,7 +393,7 @@ fn purge_of_items_with_options_stops_at_its_byte_limit() {
     for options in [priority(3), late] {
         let mut shard = Shard::with_room();
         for _ in 0..6 {
-            shard.run(send_each(&[(&large, options.clone())]));
+            shard.run(send_with_options_per_item(&[(&large, options.clone())]));
         }
         assert_eq!(shard.run(purge(1_000)), purged(4, 2, 8));
         audit(&shard.tables);
@@ -392,7 +405,7 @@ fn purge_does_not_read_items_beyond_its_byte_limit() {
     let mut shard = Shard::with_room();
     let large = "x".repeat(1 << 20);
     for id in ["a", "b", "c", "d", "e", "f"] {
-        shard.run(send_each(&[(&large, ItemOptions { priority: 3, ..message(id) })]));
+        shard.run(send_with_options_per_item(&[(&large, ItemOptions { priority: 3, ..message(id) })]));
     }
     let last = crate::keys::Keys::new(GROUP).item(ROOM, crate::keys::QueueNumber(1), 6);
     shard.tables.write(vec![(last, None)]);
@@ -402,7 +415,7 @@ fn purge_does_not_read_items_beyond_its_byte_limit() {
 #[test]
 fn purging_the_items_of_a_group_wakes_no_consumer() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a", "b", "c"], || group("g")));
+    shard.run(send_with_same_options(&["a", "b", "c"], || group("g")));
     let mut effects = Vec::new();
     let steps: [Operation; 3] = [purge(1), purge(9), purge(9)];
     for operation in steps {
@@ -410,6 +423,6 @@ fn purging_the_items_of_a_group_wakes_no_consumer() {
         audit(&shard.tables);
     }
     assert_eq!((shard.places("jobs"), effects), ((0, 0, 0, 0), vec![]));
-    shard.run(send_with(&["d"], || group("g")));
+    shard.run(send_with_same_options(&["d"], || group("g")));
     assert_eq!(ids(&shard.lease(9)), [(4, 1)]);
 }

@@ -3,7 +3,7 @@ use conclave_types::{ParticipantName, Timestamp};
 use super::super::audit::audit;
 use super::super::harness::*;
 use crate::read::{self, ItemStatus, ItemView};
-use crate::{DeadReason, ItemOptions, NotBefore, Operation, Receiver, SettingsPatch};
+use crate::{DeadLetterReason, ItemOptions, NotBefore, Operation, Receiver, SettingsPatch};
 
 type Page = (Vec<ItemView>, Option<Vec<u8>>);
 
@@ -34,7 +34,7 @@ fn ann() -> ParticipantName {
 fn shard_with_items_in_every_state() -> Shard {
     let mut shard = Shard::with_room();
     let late = |ms| ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("one", ttl(9_000_000)),
         ("two", priority(9)),
         ("three", late(9_000)),
@@ -122,7 +122,7 @@ fn lookup_by_number_matches_the_listing_for_items_sent_in_one_batch() {
 #[test]
 fn an_expired_item_is_not_found() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("one", ttl(10))]));
+    shard.run(send_with_options_per_item(&[("one", ttl(10))]));
     assert_eq!(check_lookups_match_listing(&shard), 1);
     shard.wait(1_000);
     shard.advance();
@@ -138,7 +138,7 @@ fn listed_items_include_attempts_and_dead_letter_details() {
     assert_eq!((two.number, two.attempts), (2, 1));
     let dead = read::items(&shard.tables, GROUP, ROOM, &"jobs.dead".parse().unwrap(), ItemStatus::Ready, None, (9, 99));
     let dead = dead.unwrap().unwrap().0.remove(0).dead.unwrap();
-    assert_eq!((dead.item, dead.reason, dead.failures.len()), (6, DeadReason::Rejected, 1));
+    assert_eq!((dead.item, dead.reason, dead.failures.len()), (6, DeadLetterReason::Rejected, 1));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn ready_items_are_listed_in_delivery_order_after_nacks_and_delays() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(10), ..ItemOptions::default() };
     shard.run(send(&["1", "2", "3"]));
-    shard.run(send_each(&[("4", group("g")), ("5", priority(2)), ("6", late), ("7", priority(0))]));
+    shard.run(send_with_options_per_item(&[("4", group("g")), ("5", priority(2)), ("6", late), ("7", priority(0))]));
     shard.lease(3);
     shard.run(nack(&[(1, 1), (2, 1)], None));
     shard.run(nack(&[(5, 1)], None));
@@ -236,9 +236,9 @@ fn listing_the_leases_of_a_consumer_returns_the_items_as_they_were_delivered() {
 #[test]
 fn attempt_number_is_returned_only_for_in_flight_items() {
     let shard = shard_with_items_in_every_state();
-    let attempt = |item| read::attempt_in_flight(&shard.tables, GROUP, ROOM, &queue(), item).unwrap();
+    let attempt = |item| read::attempt_number_if_in_flight(&shard.tables, GROUP, ROOM, &queue(), item).unwrap();
     assert_eq!([1, 2, 5, 99].map(attempt), [None, Some(1), None, None]);
-    let elsewhere = read::attempt_in_flight(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1);
+    let elsewhere = read::attempt_number_if_in_flight(&shard.tables, GROUP, ROOM, &"none".parse().unwrap(), 1);
     assert_eq!(elsewhere, Ok(None));
 }
 
@@ -254,7 +254,7 @@ fn queue_stats_report_age_rates_and_dead_letters() {
     assert_eq!(stats(&shard).dead_letter_queue.as_str(), "jobs.dead");
     shard.run(send(&["x"; 30]));
     shard.wait(1_000);
-    shard.run(send_with(&["y"; 10], || priority(9)));
+    shard.run(send_with_same_options(&["y"; 10], || priority(9)));
     assert_eq!(stats(&shard).oldest, Some(Timestamp(1_000_000)), "whatever its priority");
     shard.lease(20);
     shard.run(ack(&[(31, 1), (32, 1), (33, 1), (1, 1), (2, 1)]));

@@ -33,7 +33,7 @@ fn items_are_delivered_in_the_order_they_were_sent() {
 #[test]
 fn items_of_a_higher_priority_go_first() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("low", priority(0)),
         ("high", priority(9)),
         ("middle", priority(4)),
@@ -43,7 +43,7 @@ fn items_of_a_higher_priority_go_first() {
     let first = shard.lease(3);
     assert_eq!(ids(&first), [(2, 1), (4, 1), (3, 1)]);
     assert_eq!((first[0].priority, &first[0].item[..]), (9, &b"high"[..]));
-    shard.run(send_with(&["late, but higher"], || priority(1)));
+    shard.run(send_with_same_options(&["late, but higher"], || priority(1)));
     assert_eq!(ids(&shard.lease(1)), [(5, 1)]);
     shard.run(nack(&[(3, 1), (4, 1)], None));
     assert_eq!(ids(&shard.lease(9)), [(4, 2), (3, 2), (1, 1)], "nacked, an item keeps its priority");
@@ -137,7 +137,7 @@ fn delayed_item_becomes_ready_when_its_delay_ends() {
     let mut shard = Shard::with_room();
     let after = |ms| ItemOptions { not_before: NotBefore::After(ms), ..priority(3) };
     let at = |time| ItemOptions { not_before: NotBefore::At(Timestamp(time)), ..ItemOptions::default() };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("late", after(500)),
         ("soon", at(START + 100)),
         ("at once", after(0)),
@@ -166,9 +166,9 @@ fn delayed_item_becomes_ready_when_its_delay_ends() {
 fn item_with_a_short_delay_is_not_blocked_by_a_longer_delay() {
     let mut shard = Shard::with_room();
     let after = |ms| move || ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };
-    shard.run(send_with(&["late"], after(5_000)));
-    shard.run(send_with(&["soon"], after(50)));
-    shard.run(send_with(&["soon after"], after(60)));
+    shard.run(send_with_same_options(&["late"], after(5_000)));
+    shard.run(send_with_same_options(&["soon"], after(50)));
+    shard.run(send_with_same_options(&["soon after"], after(60)));
     assert_eq!(shard.next_due(), Some(START + 50));
     shard.wait(50);
     shard.advance();
@@ -185,13 +185,13 @@ fn item_with_a_short_delay_is_not_blocked_by_a_longer_delay() {
 #[test]
 fn send_with_a_duplicate_message_id_adds_no_item() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("a", message("m1")), ("b", message("m2")), ("c", ItemOptions::default())]));
+    shard.run(send_with_options_per_item(&[("a", message("m1")), ("b", message("m2")), ("c", ItemOptions::default())]));
     let before = shard.revision();
-    let again = shard.run(send_each(&[("b", message("m2")), ("a", message("m1"))]));
+    let again = shard.run(send_with_options_per_item(&[("b", message("m2")), ("a", message("m1"))]));
     assert_eq!(again, Outcome::Sent { first_item: 2, revision: Revision(before), duplicates: vec![0, 1] });
     assert_eq!((shard.revision(), shard.sizes()), (before, (3, 0)));
 
-    let mixed = shard.run(send_each(&[
+    let mixed = shard.run(send_with_options_per_item(&[
         ("a", message("m1")),
         ("d", message("m4")),
         ("e", ItemOptions::default()),
@@ -210,13 +210,13 @@ fn send_with_a_duplicate_message_id_adds_no_item() {
 #[test]
 fn duplicate_message_id_in_the_same_queue_is_detected_even_after_the_item_was_acked() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a"], || message("m")));
-    assert_eq!(shard.run(on("other", send_with(&["a"], || message("m")))), sent(1, 3));
+    shard.run(send_with_same_options(&["a"], || message("m")));
+    assert_eq!(shard.run(on("other", send_with_same_options(&["a"], || message("m")))), sent(1, 3));
     shard.lease(1);
     shard.run(ack(&[(1, 1)]));
     shard.wait(MINUTE);
     shard.advance();
-    let again = shard.run(send_with(&["a"], || message("m")));
+    let again = shard.run(send_with_same_options(&["a"], || message("m")));
     assert_eq!(again, Outcome::Sent { first_item: 1, revision: Revision(shard.revision()), duplicates: vec![0] });
     assert_eq!(shard.sizes(), (0, 0));
 }
@@ -225,9 +225,9 @@ fn duplicate_message_id_in_the_same_queue_is_detected_even_after_the_item_was_ac
 fn message_id_expires_after_the_deduplication_window() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
-    shard.run(send_with(&["a"], || message("m")));
+    shard.run(send_with_same_options(&["a"], || message("m")));
     assert_eq!(shard.next_due(), Some(START + 1_000));
-    let again = || send_with(&["again"], || message("m"));
+    let again = || send_with_same_options(&["again"], || message("m"));
     shard.wait(999);
     assert_eq!(duplicates(&shard.run(again())), [0]);
     shard.wait(1);
@@ -252,12 +252,15 @@ fn zero_deduplication_window_detects_no_duplicates() {
     let window = |ms| SettingsPatch { deduplication_window_ms: Some(ms), ..SettingsPatch::default() };
     shard.run(make(window(0)));
     for _ in 0..2 {
-        assert_eq!(duplicates(&shard.run(send_each(&[("a", message("m")), ("b", message("m"))]))), [0; 0]);
+        assert_eq!(
+            duplicates(&shard.run(send_with_options_per_item(&[("a", message("m")), ("b", message("m"))]))),
+            [0; 0]
+        );
     }
     assert_eq!(shard.sizes(), (4, 0));
     shard.run(configure(window(1_000)));
-    assert_eq!(duplicates(&shard.run(send_with(&["a"], || message("m")))), [0; 0]);
-    assert_eq!(duplicates(&shard.run(send_with(&["a"], || message("m")))), [0]);
+    assert_eq!(duplicates(&shard.run(send_with_same_options(&["a"], || message("m")))), [0; 0]);
+    assert_eq!(duplicates(&shard.run(send_with_same_options(&["a"], || message("m")))), [0]);
     audit(&shard.tables);
 }
 
@@ -267,7 +270,7 @@ fn one_advance_command_expires_a_limited_number_of_message_ids() {
     shard.run(make(SettingsPatch { deduplication_window_ms: Some(1_000), ..SettingsPatch::default() }));
     for first in 0..3 {
         let messages: Vec<_> = (0..10).map(|index| ("x", message(&format!("{first} {index}")))).collect();
-        shard.run(send_each(&messages));
+        shard.run(send_with_options_per_item(&messages));
         shard.wait(1);
     }
     shard.wait(1_000);
@@ -307,8 +310,8 @@ fn each_queue_change_that_watchers_see_increments_the_room_revision_once() {
         (reject(&[(2, 1)]), 0),
         (configure(SettingsPatch::default()), 1),
         (make(SettingsPatch::default()), 0),
-        (send_with(&["c"], || message("m")), 1),
-        (send_with(&["c"], || message("m")), 0),
+        (send_with_same_options(&["c"], || message("m")), 1),
+        (send_with_same_options(&["c"], || message("m")), 0),
         (move_items(None, 9), 0),
         (move_items(Some("jobs"), 9), 0),
         (move_items(Some("other"), 1), 1),
@@ -345,14 +348,18 @@ fn several_sends_in_one_entry_wake_consumers_once() {
     assert_eq!(wakes(shard.entry(vec![send(&["c"]).into()]).effects).len(), 1);
     let late = ItemOptions { not_before: NotBefore::After(9), ..ItemOptions::default() };
     let mut shard = Shard::with_room();
-    assert_eq!(wakes(shard.entry(vec![send_each(&[("d", late)]).into()]).effects), [""; 0], "nothing to receive yet");
+    assert_eq!(
+        wakes(shard.entry(vec![send_with_options_per_item(&[("d", late)]).into()]).effects),
+        [""; 0],
+        "nothing to receive yet"
+    );
 }
 
 #[test]
 fn leasing_fails_with_a_storage_error_if_an_item_record_is_missing() {
     let mut shard = Shard::with_room();
     shard.run(send(&["a"]));
-    shard.run(send_with(&["b"], || priority(1)));
+    shard.run(send_with_same_options(&["b"], || priority(1)));
     let (keys, queue) = (crate::keys::Keys::new(GROUP), crate::keys::QueueNumber(1));
     for missing in [keys.item(ROOM, queue, 2), keys.bodies(ROOM, queue, 1), keys.pack(ROOM, queue, 1)] {
         let mut tables = shard.tables.clone();

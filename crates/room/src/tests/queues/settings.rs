@@ -121,7 +121,7 @@ fn closed_queue_refuses_sends_and_delivers_nothing() {
 fn timers_still_fire_in_a_paused_queue() {
     let mut shard = Shard::with_room();
     let late = ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
-    shard.run(send_each(&[("a", priority(0)), ("b", late), ("c", ttl(100))]));
+    shard.run(send_with_options_per_item(&[("a", priority(0)), ("b", late), ("c", ttl(100))]));
     shard.run(lease_command_for_receiver(1, Receiver::Unnamed, false, 1_000));
     shard.run(configure(state(QueueState::Paused)));
     shard.wait(1_001);
@@ -161,23 +161,28 @@ fn send_that_exceeds_the_byte_limit_is_refused() {
 fn duplicate_sends_do_not_count_against_the_queue_limit() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(2, 0, Overflow::Reject)));
-    shard.run(send_with(&["a"], || message("m")));
-    let mixed = shard.run(send_each(&[("a", message("m")), ("b", priority(0))]));
+    shard.run(send_with_same_options(&["a"], || message("m")));
+    let mixed = shard.run(send_with_options_per_item(&[("a", message("m")), ("b", priority(0))]));
     assert!(matches!(mixed, Outcome::Sent { first_item: 2, .. }), "{mixed:?}");
-    let again = shard.run(send_with(&["a"], || message("m")));
+    let again = shard.run(send_with_same_options(&["a"], || message("m")));
     assert!(matches!(again, Outcome::Sent { first_item: 1, .. }), "full, and yet nothing is to be added: {again:?}");
-    let refused = shard.run(send_each(&[("a", message("m")), ("c", message("n"))]));
+    let refused = shard.run(send_with_options_per_item(&[("a", message("m")), ("c", message("n"))]));
     assert_eq!(refused, FULL);
     assert_eq!(shard.view("jobs").totals.duplicates, 2, "a refused send counts for nothing");
     shard.run(configure(bounds(9, 0, Overflow::Reject)));
-    assert_eq!(shard.run(send_with(&["c"], || message("n"))), sent(3, 6), "and is not remembered");
+    assert_eq!(shard.run(send_with_same_options(&["c"], || message("n"))), sent(3, 6), "and is not remembered");
 }
 
 #[test]
 fn overflow_drops_the_oldest_items_of_the_lowest_priority() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(4, 0, Overflow::DropOldest)));
-    shard.run(send_each(&[("a", priority(5)), ("b", priority(1)), ("c", priority(1)), ("d", priority(9))]));
+    shard.run(send_with_options_per_item(&[
+        ("a", priority(5)),
+        ("b", priority(1)),
+        ("c", priority(1)),
+        ("d", priority(9)),
+    ]));
     assert_eq!(shard.run(send(&["e"])), sent(5, 4));
     assert_eq!(shard.run(send(&["f", "g"])), sent(6, 5), "items just sent are as old as any: 3 and 5 went");
     audit(&shard.tables);
@@ -191,7 +196,7 @@ fn overflow_never_drops_leased_or_delayed_items() {
     let mut shard = Shard::with_room();
     shard.run(make(bounds(3, 0, Overflow::DropOldest)));
     let late = ItemOptions { not_before: NotBefore::After(9_000), ..ItemOptions::default() };
-    shard.run(send_each(&[("held", priority(0)), ("late", late), ("ready", priority(0))]));
+    shard.run(send_with_options_per_item(&[("held", priority(0)), ("late", late), ("ready", priority(0))]));
     shard.lease(1);
     let before = shard.tables.dump();
     assert_eq!(shard.run(send(&["x", "y"])), FULL);

@@ -37,7 +37,12 @@ fn delivery_can_be_settled_at_its_deadline_but_not_later() {
 #[test]
 fn unknown_delivery_id_refuses_the_whole_command() {
     let mut shard = Shard::with_room();
-    shard.run(send_each(&[("a", group("g")), ("b", group("g")), ("c", group("h")), ("d", priority(0))]));
+    shard.run(send_with_options_per_item(&[
+        ("a", group("g")),
+        ("b", group("g")),
+        ("c", group("h")),
+        ("d", priority(0)),
+    ]));
     shard.lease(2);
     shard.run(nack(&[(3, 1)], Some(1_000)));
     let operations: [Settle; 4] = [ack, |of| nack(of, None), reject, |of| extend(of, 1_000)];

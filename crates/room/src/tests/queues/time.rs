@@ -71,7 +71,7 @@ fn one_advance_command_expires_a_limited_number_of_leases() {
 fn one_advance_command_makes_a_limited_number_of_delayed_items_ready() {
     let mut shard = Shard::with_room();
     let late = || ItemOptions { not_before: NotBefore::After(100), ..ItemOptions::default() };
-    shard.run(send_with(&["x"; 50], late));
+    shard.run(send_with_same_options(&["x"; 50], late));
     shard.wait(100);
     assert_eq!(shard.run(advance(21)), Outcome::Advanced { more: true });
     assert_eq!(shard.places("jobs"), (20, 0, 30, 0));
@@ -84,7 +84,7 @@ fn one_advance_command_makes_a_limited_number_of_delayed_items_ready() {
 #[test]
 fn one_advance_command_expires_a_limited_number_of_items() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["x"; 50], || ttl(100)));
+    shard.run(send_with_same_options(&["x"; 50], || ttl(100)));
     shard.wait(100);
     assert_eq!(shard.run(advance(21)), Outcome::Advanced { more: true });
     assert_eq!(shard.places("jobs"), (30, 0, 0, 0));
@@ -98,7 +98,7 @@ fn one_advance_command_expires_a_limited_number_of_items() {
 fn ready_delayed_and_grouped_items_expire_after_their_time_to_live() {
     let mut shard = Shard::with_room();
     let short = |options| ItemOptions { ttl_ms: Some(100), ..options };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("ready", short(priority(4))),
         ("delayed", ItemOptions { not_before: NotBefore::After(5_000), ..short(priority(0)) }),
         ("head", group("g")),
@@ -129,7 +129,7 @@ fn time_to_live_starts_when_the_delay_ends() {
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { retention_ms: Some(Some(24 * 60 * MINUTE)), ..SettingsPatch::default() }));
     let late = |not_before, ttl_ms| ItemOptions { not_before, ttl_ms, ..ItemOptions::default() };
-    shard.run(send_each(&[
+    shard.run(send_with_options_per_item(&[
         ("an hour", late(NotBefore::After(60 * MINUTE), Some(10 * MINUTE))),
         ("a moment", late(NotBefore::At(Timestamp(START + 60 * MINUTE)), Some(10 * MINUTE))),
         ("a past moment", late(NotBefore::At(Timestamp(1)), Some(10 * MINUTE))),
@@ -161,7 +161,7 @@ fn one_advance_command_handles_a_limited_number_of_item_bytes() {
         let mut shard = Shard::with_room();
         shard.run(make(settings));
         for _ in 0..6 {
-            shard.run(send_each(&[(&large, options.clone())]));
+            shard.run(send_with_options_per_item(&[(&large, options.clone())]));
         }
         shard.lease_to_separate_consumers(if is_leased { 6 } else { 0 });
         shard.wait(30_001);
@@ -178,7 +178,7 @@ fn leased_item_past_its_time_to_live_stays_until_it_is_acked_or_nacked() {
     for (nacking, is_acked) in [(ack(&[(1, 1)]), true), (nack(&[(1, 1)], Some(50)), false), (reject(&[(1, 1)]), false)]
     {
         let mut shard = Shard::with_room();
-        shard.run(send_with(&["a"], || ttl(100)));
+        shard.run(send_with_same_options(&["a"], || ttl(100)));
         shard.lease(1);
         shard.wait(200);
         shard.advance();
@@ -195,7 +195,7 @@ fn leased_item_past_its_time_to_live_stays_until_it_is_acked_or_nacked() {
 #[test]
 fn item_past_its_time_to_live_is_deleted_when_its_lease_expires() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a"], || ttl(100)));
+    shard.run(send_with_same_options(&["a"], || ttl(100)));
     shard.lease(1);
     shard.wait(30_001);
     let endings = shard.entry(vec![advance(512).into(), advance(512).into()]).endings;
@@ -210,7 +210,7 @@ fn item_past_its_time_to_live_is_deleted_when_its_lease_expires() {
 #[test]
 fn nacked_item_keeps_its_original_expiry_time() {
     let mut shard = Shard::with_room();
-    shard.run(send_with(&["a"], || ttl(100)));
+    shard.run(send_with_same_options(&["a"], || ttl(100)));
     shard.lease(1);
     shard.wait(50);
     shard.run(nack(&[(1, 1)], Some(5_000)));
@@ -229,7 +229,7 @@ fn queue_retention_caps_the_time_to_live_of_items() {
     let mut shard = Shard::with_room();
     let keep = |ms| SettingsPatch { retention_ms: Some(ms), ..SettingsPatch::default() };
     shard.run(make(keep(Some(1_000))));
-    shard.run(send_each(&[("short", ttl(100)), ("long", ttl(9_000)), ("none", priority(0))]));
+    shard.run(send_with_options_per_item(&[("short", ttl(100)), ("long", ttl(9_000)), ("none", priority(0))]));
     shard.run(configure(keep(None)));
     shard.run(send(&["for ever"]));
     for (wait, left) in [(100, 3), (900, 1), (1 << 40, 1)] {

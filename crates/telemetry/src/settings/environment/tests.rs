@@ -12,7 +12,7 @@ fn ignored(settings: &Settings) -> Vec<String> {
     settings.ignored.iter().map(ToString::to_string).collect()
 }
 
-fn address_of(collector: Option<&Collector>) -> Option<String> {
+fn collector_address(collector: Option<&Collector>) -> Option<String> {
     collector.map(|collector| collector.address.to_string())
 }
 
@@ -30,7 +30,7 @@ fn traces_and_metrics_can_have_separate_endpoints_or_be_disabled_separately() {
     let of = |more: &[(&str, &str)]| {
         let settings = settings(&[&[COLLECTOR], more].concat());
         assert_eq!(ignored(&settings), [""; 0]);
-        (address_of(settings.traces.as_ref()), address_of(settings.metrics.as_ref()))
+        (collector_address(settings.traces.as_ref()), collector_address(settings.metrics.as_ref()))
     };
     let at = |address: &str| Some(address.to_owned());
     let all = at("http://all:4317/");
@@ -142,13 +142,13 @@ fn valid_list_elements_are_used_and_invalid_ones_ignored() {
 fn invalid_traces_endpoint_disables_trace_export_but_not_metrics_export() {
     for endpoint in ["https://vendor:443", "vendor:4317", "vendor"] {
         let said = settings(&[COLLECTOR, ("EXPORTER_OTLP_TRACES_ENDPOINT", endpoint)]);
-        assert_eq!((address_of(said.traces.as_ref()), said.metrics.is_some()), (None, true), "{endpoint}");
+        assert_eq!((collector_address(said.traces.as_ref()), said.metrics.is_some()), (None, true), "{endpoint}");
         let expected =
             format!("`{endpoint}` in OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: it must be http://host:port");
         assert!(ignored(&said)[0].starts_with(&expected), "{:?}", said.ignored);
     }
     let said = settings(&[("EXPORTER_OTLP_ENDPOINT", "agent:4317"), ("EXPORTER_OTLP_INSECURE", "true")]);
-    assert_eq!(address_of(said.traces.as_ref()).as_deref(), Some("http://agent:4317/"));
+    assert_eq!(collector_address(said.traces.as_ref()).as_deref(), Some("http://agent:4317/"));
 }
 
 #[test]

@@ -17,7 +17,8 @@ impl RevisionBounds {
             let (Some(answered), Some(revision)) = (operation.answered, operation.revision()) else { continue };
             reached.push((answered, revision));
             // A write found the room at the revision before its own.
-            found_later.push((operation.invoked, revision.saturating_sub(operation.made_a_revision().into())));
+            found_later
+                .push((operation.invoked, revision.saturating_sub(operation.certainly_created_revision().into())));
         }
         reached.sort_unstable();
         for index in 1..reached.len() {

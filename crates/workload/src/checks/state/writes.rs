@@ -26,7 +26,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     let (mut found, mut acknowledged) = (Vec::new(), BTreeSet::new());
     for (operation, write) in &writes {
         found.extend(check_acknowledged(&timeline, operation, write));
-        acknowledged.extend(operation.revision().filter(|_| operation.made_a_revision()));
+        acknowledged.extend(operation.revision().filter(|_| operation.certainly_created_revision()));
     }
     let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
     // Conditional writes are tried first. Such a delete can explain only one change, and an unconditional delete that
@@ -53,7 +53,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 /// Compares a write with the change at its revision. Returns `None` also if the write was not acknowledged.
 fn check_acknowledged(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
     let revision = operation.revision()?;
-    if !operation.made_a_revision() {
+    if !operation.certainly_created_revision() {
         // A delete of an absent entry. It first removes an expired entry, so no entry may be stored afterwards.
         let stored = timeline.stored_at(&write.key, revision).ok().flatten();
         let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;

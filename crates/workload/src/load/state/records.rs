@@ -1,6 +1,6 @@
 //! Converts entries and their changes from the API's messages to history records.
 
-use conclave_proto::time::timestamp_of;
+use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_proto::v1::entry_change::Kind;
 
@@ -13,7 +13,7 @@ pub fn entry(entry: &v1::Entry) -> Entry {
         revision: entry.revision,
         create_revision: entry.create_revision,
         version: entry.version,
-        expire_time_ms: entry.expire_time.as_ref().and_then(timestamp_of).map(|time| time.0),
+        expire_time_ms: entry.expire_time.as_ref().and_then(timestamp_from_protobuf).map(|time| time.0),
     }
 }
 
@@ -26,6 +26,6 @@ pub fn change(event: &v1::Event) -> Option<EntryChange> {
         (Kind::Expired, None) => ChangeKind::Expired,
         _ => return None,
     };
-    let time_ms = timestamp_of(event.time.as_ref()?)?.0;
+    let time_ms = timestamp_from_protobuf(event.time.as_ref()?)?.0;
     Some(EntryChange { revision: event.revision, time_ms, key: change.key.clone(), kind })
 }

@@ -104,7 +104,7 @@ fn value_too_large_for_old_hosts_is_saved_after_the_cluster_upgrade() {
         let asked = Dialect::YWebsocket.sync_step_1(&[0]);
         harness.editor.ping(&mut harness.out);
         assert_eq!(harness.told().contains(&asked), !host_says_so, "only a host that knows less is tried again");
-        harness.editor.set_upgraded();
+        harness.editor.raise_update_size_limit_after_upgrade();
         harness.editor.ping(&mut harness.out);
         assert_eq!(harness.told().contains(&asked), host_says_so);
         harness.hear(Message::SyncStep2(&picture(600 << 10)));
@@ -135,7 +135,7 @@ fn later_edits_are_saved_once_the_user_deletes_a_value_too_large_for_old_hosts()
     harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
     let pushes = harness.pushes();
     harness.answer(pushes[0], pushed());
-    harness.editor.set_upgraded();
+    harness.editor.raise_update_size_limit_after_upgrade();
     harness.editor.ping(&mut harness.out);
     assert!(!harness.told().contains(&plain.sync_step_1(&[1, 1, 2])), "nothing is held any more");
 }

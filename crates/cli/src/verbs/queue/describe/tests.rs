@@ -184,10 +184,10 @@ worker-2  12      2023-11-14T22:13:27Z
 
 #[test]
 fn queue_stats_print_as_an_object_in_json_output() {
-    let mut fields = stats_fields(&response());
+    let mut fields = queue_stats_to_json(&response());
     let all = fields.as_object_mut().expect("an object");
     // The JSON of the statistics must contain every field of the queue's own JSON, with the same value.
-    for (name, value) in queue_fields(&queue()) {
+    for (name, value) in queue_to_json_map(&queue()) {
         assert_eq!(all.remove(&name), Some(value), "{name}");
     }
     let expected = "{\"acked_rate\":0.0,\"consumers\":[\

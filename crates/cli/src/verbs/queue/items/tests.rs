@@ -100,7 +100,7 @@ fn delivery_prints_as_an_object_in_json_output() {
 
 #[test]
 fn tail_prints_one_line_per_delivery() {
-    assert_eq!(tail_delivery_header_row(), "DELIVERY    SEND TIME                 SENDER        BODY");
+    assert_eq!(tail_headings_with_ack(), "DELIVERY    SEND TIME                 SENDER        BODY");
     assert_eq!(
         format_tail_delivery(Output::Table, &delivery()),
         "12.2        2023-11-14T22:13:20Z      ann           {\"a\": 1}"
@@ -115,7 +115,7 @@ fn tail_prints_one_line_per_delivery() {
 
 #[test]
 fn dead_letter_json_includes_its_reason_and_failures() {
-    let fields = delivery_fields(&v1::Delivery { dead_letter: Some(dead()), ..delivery() });
+    let fields = delivery_to_json(&v1::Delivery { dead_letter: Some(dead()), ..delivery() });
     let expected = json!({
         "queue": "jobs", "item": 3, "time": "2023-11-14T22:13:22Z", "reason": "rejected", "attempts": 2, "group": "",
         "failures": [
@@ -178,7 +178,7 @@ ITEM  ATTEMPTS  SEND TIME             SENDER  PRIORITY  GROUP  STANDING         
 ]
 "#;
     assert_eq!(items(Output::Json, &[leased]).expect("text"), expected);
-    assert_eq!(item_fields(&ready)["consumer"], Value::Null);
+    assert_eq!(queue_item_to_json(&ready)["consumer"], Value::Null);
 }
 
 #[test]
@@ -189,5 +189,5 @@ fn one_item_is_printed_with_its_state_and_whole_body() {
     let table = super::item(Output::Table, &grouped).unwrap();
     assert!(table.contains("grouped") && table.contains(&body), "{table}");
     let object: Value = serde_json::from_str(&super::item(Output::Json, &grouped).unwrap()).unwrap();
-    assert_eq!(object, item_fields(&grouped));
+    assert_eq!(object, queue_item_to_json(&grouped));
 }

@@ -13,7 +13,7 @@ fn entry_with_value(value: &'static [u8]) -> v1::Entry {
     }
 }
 
-fn listing_of(entry: v1::Entry) -> Listing {
+fn listing_with_one_entry(entry: v1::Entry) -> Listing {
     Listing { entries: vec![entry], revision: 9, changed: false, keys_only: false }
 }
 
@@ -39,7 +39,8 @@ fn control_characters_in_values_and_headers_are_never_printed() {
     let headers = [(CONTROLS.to_owned(), CONTROLS.to_owned())].into();
     let with_controls = v1::Entry { headers, ..entry_with_value(CONTROLS.as_bytes()) };
     for output in [Output::Table, Output::Json] {
-        for rendered in [entry(output, &with_controls), listing(output, &listing_of(with_controls.clone()))] {
+        for rendered in [entry(output, &with_controls), listing(output, &listing_with_one_entry(with_controls.clone()))]
+        {
             let text = rendered.expect("rendered");
             assert!(!text.contains(|c: char| c.is_control() && c != '\n'), "{text:?}");
         }
@@ -49,7 +50,7 @@ fn control_characters_in_values_and_headers_are_never_printed() {
 
 #[test]
 fn listing_shows_values_unless_only_keys_were_read() {
-    let with_values = listing_of(entry_with_value(b"lobby"));
+    let with_values = listing_with_one_entry(entry_with_value(b"lobby"));
     assert_eq!(
         listing(Output::Table, &with_values).expect("a table"),
         "KEY         REVISION  WRITER  EXPIRE TIME  VALUE\ngame/phase  7         ann     -            lobby\n"
@@ -93,7 +94,7 @@ fn write_output_shows_the_previous_entry_only_with_the_previous_flag() {
 fn limits_table_prints_each_current_size_in_the_row_before_its_limit() {
     let limits = Some(v1::StateLimits { max_entries: 10, ..Default::default() });
     let described = v1::DescribeStateResponse { entry_count: 2, limits, ..Default::default() };
-    let table = size_and_limits(Output::Table, &described).expect("a table");
+    let table = format_state_size_and_limits(Output::Table, &described).expect("a table");
     assert!(table.starts_with("entries              2\nmax entries          10\n"), "{table}");
-    assert_eq!(parsed(size_and_limits(Output::Json, &described))["max_entries"], 10);
+    assert_eq!(parsed(format_state_size_and_limits(Output::Json, &described))["max_entries"], 10);
 }

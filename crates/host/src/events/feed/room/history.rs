@@ -41,7 +41,7 @@ use crate::shard::broken;
 use crate::shard::tables::{EngineTables, SnapshotTables};
 
 use documents::Documents;
-use entries::EntryChanges;
+use entries::EntryChangeReader;
 
 pub struct History {
     /// The room's revision when the subscriber began to catch up. Events after this revision are not read from storage.
@@ -56,7 +56,7 @@ pub struct History {
     changes: VecDeque<StoredDocumentChange>,
     queues: VecDeque<(Revision, QueueView)>,
     documents: Documents,
-    entries: Option<EntryChanges>,
+    entries: Option<EntryChangeReader>,
 }
 
 struct Messages {
@@ -68,7 +68,7 @@ struct Messages {
 /// The kind of stored record that supplies the next event. Events with the same revision are sent in the order of these
 /// variants. For example, a document's creation comes before the document's first update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum NextSource {
+enum StoredEventSource {
     Change,
     Document(DocumentNumber),
     Message,
@@ -111,18 +111,18 @@ impl History {
             changes: VecDeque::new(),
             queues: VecDeque::new(),
             documents: Documents::default(),
-            entries: topics.state.then(|| EntryChanges::after(after)),
+            entries: topics.state.then(|| EntryChangeReader::after(after)),
         };
         if topics.documents {
             let limit = MAX_DOCUMENT_CHANGES as usize;
-            let forgotten = read::document_changes_trimmed_to(&tables, group, room).map_err(broken)?;
+            let forgotten = read::newest_dropped_document_change(&tables, group, room).map_err(broken)?;
             history.forgotten = (after < forgotten).then_some(forgotten);
             history.changes = read::document_changes(&tables, group, room, after, limit).map_err(broken)?.into();
-            let changed = read::documents_changed(&tables, group, room, after).map_err(broken)?;
+            let changed = read::documents_changed_after(&tables, group, room, after).map_err(broken)?;
             history.documents = Documents::of(&at.claims, changed, &history.changes, after);
         }
         if topics.queues {
-            history.queues = read::queues_changed(&tables, group, room, after).map_err(broken)?.into();
+            history.queues = read::queues_changed_after(&tables, group, room, after).map_err(broken)?.into();
         }
         Ok(history)
     }
@@ -188,14 +188,15 @@ impl History {
 
     /// Returns the source (messages, a document, and so on) whose next event comes first, with the revision of that
     /// event. For a document, the revision is only a lower bound.
-    fn turn(&self) -> Option<(Revision, NextSource)> {
-        let change = self.changes.front().map(|change| (change.revision, NextSource::Change));
-        let document = self.documents.next().map(|(revision, document)| (revision, NextSource::Document(document)));
+    fn turn(&self) -> Option<(Revision, StoredEventSource)> {
+        let change = self.changes.front().map(|change| (change.revision, StoredEventSource::Change));
+        let document =
+            self.documents.next().map(|(revision, document)| (revision, StoredEventSource::Document(document)));
         let message = self.messages.as_ref().and_then(|messages| messages.waiting.front());
-        let message = message.map(|message| (message.revision, NextSource::Message));
-        let queue = self.queues.front().map(|(revision, _)| (*revision, NextSource::Queue));
+        let message = message.map(|message| (message.revision, StoredEventSource::Message));
+        let queue = self.queues.front().map(|(revision, _)| (*revision, StoredEventSource::Queue));
         let entry = self.entries.as_ref().and_then(|entries| entries.waiting.front());
-        let entry = entry.map(|change| (change.revision, NextSource::Entry));
+        let entry = entry.map(|change| (change.revision, StoredEventSource::Entry));
         [change, document, message, queue, entry].into_iter().flatten().min()
     }
 
@@ -204,32 +205,32 @@ impl History {
         view: &View<'_>,
         topics: &Topics,
         revision: Revision,
-        turn: NextSource,
+        turn: StoredEventSource,
         backlog: &mut Backlog,
     ) -> Result<(), Fault> {
         match turn {
-            NextSource::Change => {
+            StoredEventSource::Change => {
                 let change = self.changes.pop_front();
-                change.iter().for_each(|change| push_change(view.at, topics, change, backlog));
+                change.iter().for_each(|change| buffer_document_change_if_wanted(view.at, topics, change, backlog));
             }
-            NextSource::Document(number) => {
+            StoredEventSource::Document(number) => {
                 let Some(mut document) = self.documents.begin(revision, number) else { return Ok(()) };
-                let before = self.turn().unwrap_or((Revision(u64::MAX), NextSource::Queue));
+                let before = self.turn().unwrap_or((Revision(u64::MAX), StoredEventSource::Queue));
                 let next = document.take(view, (revision, number), (self.upto, before), backlog)?;
                 self.documents.end(document, number, next);
             }
-            NextSource::Message => {
+            StoredEventSource::Message => {
                 let message = self.messages.as_mut().and_then(|messages| messages.waiting.pop_front());
                 if let Some(message) = message.filter(|message| !view.at.is_subscribers_session(message.session)) {
                     backlog.push_event(message.revision, messages::encoded(&message));
                 }
             }
-            NextSource::Entry => {
+            StoredEventSource::Entry => {
                 if let Some(change) = self.entries.as_mut().and_then(|entries| entries.waiting.pop_front()) {
                     backlog.push_event(revision, EncodedEvent::of(&conclave_room_wire::entries::event(change)));
                 }
             }
-            NextSource::Queue => {
+            StoredEventSource::Queue => {
                 if let Some((revision, queue)) = self.queues.pop_front() {
                     let QueueView { name: queue, ready, leased, is_deleted, .. } = queue;
                     let kind = match is_deleted {
@@ -245,7 +246,12 @@ impl History {
     }
 }
 
-fn push_change(at: &FeedContext, topics: &Topics, change: &StoredDocumentChange, backlog: &mut Backlog) {
+fn buffer_document_change_if_wanted(
+    at: &FeedContext,
+    topics: &Topics,
+    change: &StoredDocumentChange,
+    backlog: &mut Backlog,
+) {
     if at.is_subscribers_session(change.session) || !topics.want(&changes::about(&change.kind), &at.claims) {
         return;
     }

@@ -28,7 +28,7 @@ impl Topics {
                 messages: claims.may_read_messages(),
                 queues: claims.may_list_queues(),
                 participants: claims.may_list_participants(),
-                state: claims.may_read_any_entry(),
+                state: claims.may_read_any_state_entry(),
             });
         }
         let mut topics = Topics::default();
@@ -72,11 +72,13 @@ impl Topics {
     /// reach the subscriber through a separate channel.
     pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
         match about {
-            EventSubject::Document(path) => self.documents && claims.may_open(path),
-            EventSubject::Renamed { from, to } => self.documents && (claims.may_open(from) || claims.may_open(to)),
+            EventSubject::Document(path) => self.documents && claims.may_open_document(path),
+            EventSubject::Renamed { from, to } => {
+                self.documents && (claims.may_open_document(from) || claims.may_open_document(to))
+            }
             EventSubject::Messages => self.messages,
             EventSubject::Queues => self.queues,
-            EventSubject::Entry(key) => self.state && claims.may_read_entry(key),
+            EventSubject::Entry(key) => self.state && claims.may_read_state_entry(key),
             EventSubject::Participants | EventSubject::Ephemeral | EventSubject::Progress => false,
         }
     }

@@ -46,10 +46,10 @@ pub struct Snapshot {
 impl Snapshot {
     pub fn begin(at: &FeedContext) -> Result<Snapshot, Fault> {
         let tables = at.shard.snapshot_tables();
-        let revision = reads::view(at.on_leader(), &tables)?.revision;
+        let revision = reads::view(at.room_on_leader(), &tables)?.revision;
         let held = Arc::new(Mutex::new(Some((tables.0, Instant::now() + IDLE_LIMIT))));
         let stop_timer = CancellationToken::new();
-        let timer = stop_timer.clone().run_until_cancelled_owned(release_when_idle(Arc::downgrade(&held)));
+        let timer = stop_timer.clone().run_until_cancelled_owned(release_snapshot_when_idle(Arc::downgrade(&held)));
         at.shard.spawn_until_stopped(timer.map(drop));
         Ok(Snapshot {
             held,
@@ -78,7 +78,7 @@ impl Snapshot {
             SnapshotTables(view.clone())
         };
         let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
-        let page = reads::view(at.on_leader(), &tables)?
+        let page = reads::view(at.room_on_leader(), &tables)?
             .entries(selector, self.continue_after.as_ref(), limits)
             .map_err(broken)?;
         let part = v1::EntrySnapshot {
@@ -93,7 +93,7 @@ impl Snapshot {
     }
 }
 
-async fn release_when_idle(held: Weak<Held>) {
+async fn release_snapshot_when_idle(held: Weak<Held>) {
     let release_if_due = || {
         let held = held.upgrade()?;
         let mut held = held.lock();
@@ -119,7 +119,7 @@ mod tests {
             tokio::time::advance(IDLE_LIMIT / 2).await;
             held.lock().as_mut().expect("it is still held").1 = Instant::now() + IDLE_LIMIT;
         };
-        tokio::join!(release_when_idle(Arc::downgrade(&held)), read_later);
+        tokio::join!(release_snapshot_when_idle(Arc::downgrade(&held)), read_later);
         assert!(held.lock().is_none());
         assert_eq!(start.elapsed(), IDLE_LIMIT / 2 + IDLE_LIMIT);
     }

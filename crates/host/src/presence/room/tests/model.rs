@@ -88,10 +88,10 @@ impl LateWatcher {
         for Change { kind, participant, .. } in self.heard {
             let name = participant.name.to_string();
             match kind {
-                ChangeKind::Attached | ChangeKind::Updated => {
+                PresenceChangeKind::Attached | PresenceChangeKind::Updated => {
                     known.insert(name, (participant.uid, participant.attributes.clone()));
                 }
-                ChangeKind::Detached | ChangeKind::LeaseEnded => {
+                PresenceChangeKind::Detached | PresenceChangeKind::LeaseEnded => {
                     known.remove(&name);
                 }
             }
@@ -126,12 +126,12 @@ impl Watcher {
             let name = participant.name.to_string();
             let state = (participant.uid, participant.attributes.clone());
             match kind {
-                ChangeKind::Attached => assert!(self.known.insert(name, state).is_none(), "came twice"),
-                ChangeKind::Updated => {
+                PresenceChangeKind::Attached => assert!(self.known.insert(name, state).is_none(), "came twice"),
+                PresenceChangeKind::Updated => {
                     let before = self.known.insert(name, state).expect("only who is here changes");
                     assert_eq!(before.0, participant.uid);
                 }
-                ChangeKind::Detached | ChangeKind::LeaseEnded => {
+                PresenceChangeKind::Detached | PresenceChangeKind::LeaseEnded => {
                     let before = self.known.remove(&name).expect("only who is here leaves");
                     assert_eq!(before.0, participant.uid);
                 }
@@ -158,21 +158,21 @@ proptest! {
                 Act::Attach { session, name, color, lease_s, replace } => {
                     let attaching = session_attach_request(&format!("ada#{name}"), SessionId([session; 16]));
                     let attaching = AttachRequest { lease_ms: lease_s * 1_000, replace, ..attaching };
-                    let attaching = with_color(attaching, &color.to_string());
+                    let attaching = with_color_attribute(attaching, &color.to_string());
                     if let Ok(attached) = room.attach(now, attaching, uid(fresh)) {
                         signs.insert(attached.uid, (now, lease_s * 1_000));
                     }
                 }
                 Act::Call { name, uid: known, color, replace } => {
                     let attaching = AttachRequest { replace, ..unary_attach_request(&format!("ada#{name}"), Some(uid(known))) };
-                    if let Ok(attached) = room.attach(now, with_color(attaching, &color.to_string()), uid(fresh)) {
+                    if let Ok(attached) = room.attach(now, with_color_attribute(attaching, &color.to_string()), uid(fresh)) {
                         signs.insert(attached.uid, (now, LEASE_MS));
                     }
                 }
                 Act::Detach { session, name: detached } => {
                     let detached = name(&format!("ada#{detached}"));
                     let done = room.detach(now, &detached, &name("ada"), None, Some(SessionId([session; 16])));
-                    prop_assert!(done.is_err() || room.by_name(now, &detached).is_none());
+                    prop_assert!(done.is_err() || room.participant_by_name(now, &detached).is_none());
                 }
                 Act::Leave { session } => room.session_left(now, SessionId([session; 16])),
                 Act::Renew { session } => {
@@ -232,7 +232,7 @@ fn check(
         prop_assert!(entry.check_at <= attached.lease.end(now));
         // A participant stays visible until its lease expires.
         let (sign, lease_ms) = signs[&attached.uid];
-        prop_assert!(now >= sign.plus_ms(lease_ms) || room.by_name(now, name).is_some());
+        prop_assert!(now >= sign.plus_ms(lease_ms) || room.participant_by_name(now, name).is_some());
     }
     let count = room.by_name.len();
     prop_assert_eq!((room.by_uid.len(), room.checks.len()), (count, count));

@@ -148,7 +148,7 @@ impl Queue {
     /// Returns the items whose leases have expired, each with the kind of failure to record. Two expired leases of one
     /// consumer count as one crash if their deadlines are close together. Close means at most half the duration of the
     /// shorter lease apart.
-    pub fn ended_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
+    pub fn failures_of_expired_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
         let mut ended = BTreeMap::new();
         for (number, item, consumer) in self.leased() {
             let Place::Leased { deadline, lease_ms, is_suspect, lost, .. } = item.place else { continue };
@@ -213,7 +213,7 @@ impl Queue {
     }
 
     /// Makes the first item of each group ready if it is still waiting in the group.
-    pub fn advance_groups(&mut self) {
+    pub fn make_first_item_of_each_group_ready(&mut self) {
         let mut seen = BTreeSet::new();
         for item in self.items.values_mut() {
             if let Some(group) = &item.group
@@ -242,7 +242,7 @@ impl Queue {
 
     /// Takes the next item that is suspected of crashing a consumer, unless a ready item has a higher priority. Removes
     /// suspected items that have expired.
-    pub fn next_suspect(&mut self, now: u64, expired: &mut Vec<Bytes>) -> Option<u64> {
+    pub fn take_next_suspected_item(&mut self, now: u64, expired: &mut Vec<Bytes>) -> Option<u64> {
         loop {
             let number = *self.isolated().first()?;
             let item = &self.items[&number];
@@ -261,7 +261,7 @@ impl Queue {
     pub fn remove(&mut self, number: u64) -> Item {
         self.suspects.remove(&number);
         let item = self.items.remove(&number).unwrap();
-        self.advance_groups();
+        self.make_first_item_of_each_group_ready();
         item
     }
 
@@ -303,7 +303,7 @@ impl Queue {
         wait
     }
 
-    pub fn check_delivery(&self, now: u64, delivery: (u64, u32)) -> Option<DeliveryResult> {
+    pub fn expected_settle_result(&self, now: u64, delivery: (u64, u32)) -> Option<DeliveryResult> {
         let (number, attempt) = delivery;
         if number == 0 || number > self.last || attempt == 0 {
             return None;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use conclave_types::Timestamp;
 
 use super::super::super::harness::MINUTE;
-use super::{ItemEnd, Model, Place};
+use super::{ItemRemovalReason, Model, Place};
 use crate::read::{ItemStatus, ItemView};
 
 /// Maximum delay between a deadline and the queue timer that handles it.
@@ -21,7 +21,7 @@ impl Model {
         let names: Vec<String> = self.queues.keys().cloned().collect();
         for name in names {
             let numbers: Vec<u64> = self.queues[&name].items.keys().copied().collect();
-            let failures = self.queues[&name].ended_leases(now);
+            let failures = self.queues[&name].failures_of_expired_leases(now);
             let mut losses = Vec::new();
             for number in numbers {
                 let queue = self.queues.get_mut(&name).unwrap();
@@ -64,7 +64,7 @@ impl Model {
                         let body = queue.remove(number).body;
                         queue.totals.expired += 1;
                         is_seen = true;
-                        self.record_item_removal(body, ItemEnd::Expired);
+                        self.record_item_removal(body, ItemRemovalReason::Expired);
                         continue;
                     }
                 };

@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use conclave_auth::Claims;
 use conclave_room::ChangeKind;
-use conclave_room::local::LocalHeader;
+use conclave_room::local::DocumentCompactionState;
 use conclave_room::read::{self, DocumentView, StoredDocumentChange, StoredUpdate};
 use conclave_types::{DocumentNumber, DocumentPath, Revision, Timestamp};
 
-use super::{NextSource, View};
+use super::{StoredEventSource, View};
 use crate::events::feed::backlog::Backlog;
 use crate::events::update::Update;
 use crate::faults::Fault;
@@ -70,9 +70,9 @@ impl Documents {
             }
         }
         let mut documents = Documents::default();
-        for view in changed.into_iter().filter(|view| claims.may_open(&view.path)) {
+        for view in changed.into_iter().filter(|view| claims.may_open_document(&view.path)) {
             let earlier = earlier.remove(&view.number).unwrap_or_default();
-            let came_into_view = earlier.first().is_some_and(|(_, path)| !claims.may_open(path));
+            let came_into_view = earlier.first().is_some_and(|(_, path)| !claims.may_open_document(path));
             let from = if came_into_view { Revision(1) } else { Revision(after.0 + 1) };
             let document = Document {
                 path: view.path,
@@ -122,7 +122,7 @@ impl Document {
         &mut self,
         view: &View<'_>,
         (revision, number): (Revision, DocumentNumber),
-        (upto, before): (Revision, (Revision, NextSource)),
+        (upto, before): (Revision, (Revision, StoredEventSource)),
         backlog: &mut Backlog,
     ) -> Result<Option<Revision>, Fault> {
         if self.ahead.is_empty() {
@@ -134,7 +134,7 @@ impl Document {
             let position = Revision(revision.0 - 1);
             let local = read::local_header(&tables, group, room, number).map_err(broken)?;
             if let Some(local) = local.filter(|local| self.base_is_next || position < local.kept_from) {
-                return self.push_compacted_state(view, (revision, number), upto, local, backlog).map(Some);
+                return self.buffer_compacted_document_state(view, (revision, number), upto, local, backlog).map(Some);
             }
             let read = read::document_updates(&tables, group, room, number, position, AHEAD_UPDATES, AHEAD_BYTES);
             self.ahead = read.map_err(broken)?.into();
@@ -146,7 +146,7 @@ impl Document {
         let mut next = None;
         while let Some(first) = self.ahead.front() {
             next = Some(first.revision);
-            let is_first = (first.revision, NextSource::Document(number)) < before;
+            let is_first = (first.revision, StoredEventSource::Document(number)) < before;
             if first.revision > upto || !is_first || backlog.is_full() {
                 return Ok(next);
             }
@@ -159,12 +159,12 @@ impl Document {
         Ok(next.map(|last| Revision(last.0 + 1)))
     }
 
-    fn push_compacted_state(
+    fn buffer_compacted_document_state(
         &mut self,
         view: &View<'_>,
         (revision, number): (Revision, DocumentNumber),
         upto: Revision,
-        local: LocalHeader,
+        local: DocumentCompactionState,
         backlog: &mut Backlog,
     ) -> Result<Revision, Fault> {
         let at = local.base_revision.min(upto).max(revision);
@@ -173,7 +173,7 @@ impl Document {
             return Ok(at);
         }
         self.base_is_next = false;
-        let base = read::document_base(&view.tables(), view.group(), view.at.room, number).map_err(broken)?;
+        let base = read::compacted_document(&view.tables(), view.group(), view.at.room, number).map_err(broken)?;
         let (time, path) = (self.updated, self.path_at(at).clone());
         let base = base.map(|bytes| Update { revision: at, time, participant: None, path, bytes, state: true });
         base.into_iter().for_each(|base| backlog.push_update(base));

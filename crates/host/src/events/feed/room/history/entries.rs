@@ -13,15 +13,15 @@ use crate::shard::tables::SnapshotTables;
 use crate::state::reads;
 
 /// Reader of the stored state entry changes that one watcher is allowed to see.
-pub struct EntryChanges {
+pub struct EntryChangeReader {
     pub waiting: VecDeque<StoredEntryChange>,
     /// Revision up to which changes have been read from storage.
     read_to: Revision,
 }
 
-impl EntryChanges {
+impl EntryChangeReader {
     pub fn after(revision: Revision) -> Self {
-        EntryChanges { waiting: VecDeque::new(), read_to: revision }
+        EntryChangeReader { waiting: VecDeque::new(), read_to: revision }
     }
 
     /// Refills `waiting` from storage if `waiting` is empty and the reader has not reached the revision `upto`.
@@ -37,13 +37,13 @@ impl EntryChanges {
         if !self.waiting.is_empty() || self.read_to >= upto {
             return Ok(None);
         }
-        let view = reads::view(at.on_leader(), tables)?;
+        let view = reads::view(at.room_on_leader(), tables)?;
         let trimmed_to = view.header().map_err(broken)?.trimmed_to;
         let lost_to = (self.read_to < trimmed_to).then_some(trimmed_to);
         self.read_to = self.read_to.max(trimmed_to);
         while self.waiting.is_empty() && self.read_to < upto {
             let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
-            let page = view.changes(self.read_to, |key| at.claims.may_read_entry(key), limits).map_err(broken)?;
+            let page = view.changes(self.read_to, |key| at.claims.may_read_state_entry(key), limits).map_err(broken)?;
             (self.waiting, self.read_to) = (page.changes.into(), page.read_to);
         }
         Ok(lost_to)
