@@ -42,9 +42,9 @@ const CHECKS: [Check; 5] = [
 ];
 
 /// Cargo arguments for the golden-file tests, which compare generated output with committed files: the API descriptor,
-/// the sample configuration and the metrics reference. The arguments select the same packages as all other tasks,
+/// the sample configuration and the reference pages. The arguments select the same packages as all other tasks,
 /// because a different selection would rebuild dependencies.
-const GOLDEN: [&str; 11] = [
+const GOLDEN: [&str; 12] = [
     SELECTION[0],
     SELECTION[1],
     SELECTION[2],
@@ -56,6 +56,7 @@ const GOLDEN: [&str; 11] = [
     "descriptor",
     "sample_configuration",
     "reference_matches",
+    "page_is_up_to_date",
 ];
 
 pub fn check(cargo: &Cargo) -> Result<ExitCode> {
@@ -99,4 +100,29 @@ pub fn fix(cargo: &Cargo) -> Result<ExitCode> {
         success &= command.status().with_context(|| format!("cannot run cargo {subcommand}"))?.success();
     }
     Ok(if success { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+    use crate::sizes::files_under;
+
+    #[test]
+    fn golden_filters_select_a_test_in_every_file_that_rewrites_a_golden_file() {
+        let crates = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("..");
+        let filters: Vec<&str> = GOLDEN.into_iter().skip_while(|argument| *argument != "--").skip(1).collect();
+        let mut checked = 0;
+        for file in files_under(&crates, &["rs"]).unwrap() {
+            let text = std::fs::read_to_string(&file).unwrap();
+            if text.contains(REWRITE) && !file.ends_with("xtask/src/checks.rs") {
+                let mut functions = text.lines().filter(|line| line.trim_start().starts_with("fn "));
+                let is_selected = functions.any(|line| filters.iter().any(|filter| line.contains(filter)));
+                assert!(is_selected, "`cargo xtask fix` runs no test of {}", file.display());
+                checked += 1;
+            }
+        }
+        assert!(checked > 0);
+    }
 }

@@ -142,7 +142,7 @@ mod tests {
         let mut found = BTreeSet::new();
         for file in files_under(&suites, &["rs"]).unwrap() {
             let text = fs::read_to_string(&file).unwrap();
-            if text.contains("with_faults") || text.contains("faults_binary") {
+            if text.contains("run_with_fault_injection") || text.contains("faults_binary") {
                 let suite = file.strip_prefix(&suites).unwrap().components().next().unwrap();
                 found.insert(suite.as_os_str().to_string_lossy().trim_end_matches(".rs").to_owned());
             }
