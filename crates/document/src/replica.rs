@@ -132,7 +132,7 @@ impl Replica {
     }
 
     /// Applies an update from another replica and returns its clocks. An update with missing dependencies is buffered
-    /// until they arrive ([`has_updates_awaiting_dependencies`](Self::has_pending)).
+    /// until they arrive ([`has_updates_awaiting_dependencies`](Self::has_updates_awaiting_dependencies)).
     pub fn apply(&mut self, update: &[u8]) -> Result<UpdateClocks, ReplicaError> {
         let survey = survey(update, Bounds::DOCUMENT)?;
         let clocks = survey.clocks.clone();

@@ -247,7 +247,8 @@ fn comment_of_a_method_names_its_scope() {
                 let comment = comment(&file, &[FILE_SERVICE, service_index, SERVICE_METHOD, index]);
                 assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
                 let needs_write_access = matches!(rules.scope, Scope::SyncWrite | Scope::StateWrite);
-                assert_eq!(comment.contains("read-only"), needs_write_access, "{}", method.name());
+                let names_write_access = comment.contains("not read-only") || comment.contains("write access");
+                assert_eq!(names_write_access, needs_write_access, "{}", method.name());
             }
         }
     }
