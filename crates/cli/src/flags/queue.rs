@@ -38,7 +38,7 @@ pub enum QueueCommand {
     Extend {
         #[command(flatten)]
         deliveries: DeliveriesArgs,
-        /// New lease duration from now, 1s to 12h [default: the queue's lease duration]
+        /// New lease duration from now, 1s to 12h [default: the queue's]
         #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
         lease: Option<Duration>,
     },
@@ -130,7 +130,7 @@ pub struct SendArgs {
     /// Header to set on every item; may be repeated
     #[arg(long = "header", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub headers: Vec<(String, String)>,
-    /// Media type of the items, at most 128 bytes [default: depends on whether an item is given as text, JSON or file]
+    /// Media type of the items, at most 128 bytes [default: as each was given]
     #[arg(long, value_name = "TYPE", value_parser = text_parser_with_max_bytes(MAX_CONTENT_TYPE_BYTES))]
     pub content_type: Option<String>,
     /// Priority, from 0 (delivered last) to 9 (delivered first)
@@ -167,10 +167,10 @@ pub struct ReceiveArgs {
     /// Time to wait for the first item, up to 60s
     #[arg(long, default_value = "0s", value_parser = duration::within(0..=MAX_RECEIVE_WAIT_MS))]
     pub wait: Duration,
-    /// Lease duration, 1s to 12h [default: the queue's lease duration]
+    /// Lease duration, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS))]
     pub lease: Option<Duration>,
-    /// Consumer name that per-consumer limits and statistics use [default: the name in the token]
+    /// Consumer name that per-consumer limits and statistics use [default: the token's name]
     #[arg(long)]
     pub consumer: Option<ParticipantName>,
     /// Acknowledge the items after printing them
@@ -197,11 +197,10 @@ pub struct TailArgs {
     /// Maximum number of items that --ack holds leased at one time, 1 to 1000
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=1_000), requires = "ack")]
     pub window: u32,
-    /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's lease duration]
+    /// Lease duration of the items that --ack receives, 1s to 12h [default: the queue's]
     #[arg(long, value_parser = duration::within(LEASE_RANGE_MS), requires = "ack")]
     pub lease: Option<Duration>,
-    /// Consumer name under which --ack receives items [default: a generated name, or the name in the token if --max is
-    /// given]
+    /// Consumer name under which --ack receives items [default: one of its own; with --max the token's name]
     #[arg(long, requires = "ack")]
     pub consumer: Option<ParticipantName>,
 }
