@@ -51,9 +51,11 @@ async fn run_attach(client: &Client, output: Output, attach: AttachArgs) -> Resu
         ..Default::default()
     };
     let attached = session.attach_participant(request).await?;
+    // Install the signal handlers before printing. Otherwise a prompt Ctrl-C would end the process without detaching.
+    let stopped = shutdown_signal();
     print_participants(output, &[attached.participant.context("the answer has no participant")?])?;
     let held = tokio::select! {
-        stop = shutdown_signal() => stop,
+        stop = stopped => stop,
         lost = session.detached() => Err(lost.into()),
     };
     session.close().await;
