@@ -28,6 +28,11 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     let old_hosts = old_hosts.join(",");
 
     for leader in 0..HOSTS {
+        // On a busy machine, a host can start too late to win any of the first elections.
+        if unused_room_name_in_shard_led_by(site.cluster(), leader, "probe").await.is_err() {
+            site.make_leader(leader, "probe").await?;
+        }
+        let cluster = site.cluster();
         for (gateway, client) in [("new", &new_client), ("old", &old_client)] {
             let room = unused_room_name_in_shard_led_by(cluster, leader, gateway).await?;
             let served = every_method::call_all_released_methods(client, &room).await;
