@@ -102,14 +102,13 @@ impl HostConnections {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
             .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
-        let connection = || Connection { channel: network.connect_lazy(&endpoint), streams: Arc::default() };
+        let connection = || Connection { channel: network.connect_lazy_coalescing(&endpoint), streams: Arc::default() };
         Some(HostConnections { connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect() })
     }
 

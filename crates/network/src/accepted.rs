@@ -9,7 +9,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
 
-use crate::Connection;
+use crate::{Coalescing, Connection};
 
 /// Stream of incoming connections.
 pub enum Incoming {
@@ -36,7 +36,7 @@ impl Stream for Incoming {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.get_mut() {
-            Incoming::System(incoming) => incoming.poll_next_unpin(cx).map_ok(Accepted::System),
+            Incoming::System(incoming) => incoming.poll_next_unpin(cx).map_ok(Coalescing::new).map_ok(Accepted::System),
             Incoming::Other(incoming) => incoming.poll_next_unpin(cx).map_ok(Accepted::Other),
         }
     }
@@ -44,7 +44,7 @@ impl Stream for Incoming {
 
 /// An accepted connection.
 pub enum Accepted {
-    System(TcpStream),
+    System(Coalescing<TcpStream>),
     Other(Box<dyn Connection>),
 }
 

@@ -7,10 +7,11 @@ use std::sync::Arc;
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
+use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Error};
 use tower::{Service, service_fn};
 
-use crate::Connection;
+use crate::{Coalescing, Connection};
 
 /// A connection that is being made.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Connection>>> + Send>>;
@@ -55,6 +56,28 @@ impl Network {
             Network::System => endpoint.connect_lazy(),
             Network::Other(dial) => endpoint.connect_with_connector_lazy(connector(dial.clone())),
         }
+    }
+
+    /// Like [`Network::connect_lazy`], for a connection that carries many small messages of concurrent streams. The
+    /// connection [combines](Coalescing) small writes. The endpoint's TCP settings have no effect.
+    pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint) -> Channel {
+        match self {
+            Network::System => endpoint.connect_with_connector_lazy(connector(Arc::new(CoalescingTcp))),
+            Network::Other(_) => self.connect_lazy(endpoint),
+        }
+    }
+}
+
+struct CoalescingTcp;
+
+impl Dial for CoalescingTcp {
+    fn dial(&self, address: &str) -> Dialing {
+        let address = address.to_owned();
+        Box::pin(async move {
+            let stream = TcpStream::connect(address).await?;
+            stream.set_nodelay(true)?;
+            Ok(Box::new(Coalescing::new(stream)) as Box<dyn Connection>)
+        })
     }
 }
 

@@ -1,12 +1,14 @@
 //! Abstracts how the processes of a cluster open and accept connections.
 //!
 //! Production uses TCP as tonic and hyper provide it. A simulation supplies its own network, so that it can drop, delay
-//! and cut traffic. This crate must not know the protocols that run over a connection.
+//! and cut traffic. This crate must not know the messages that run over a connection.
 
 mod accepted;
+mod coalescing;
 mod dial;
 
 pub use accepted::{Accepted, Incoming};
+pub use coalescing::Coalescing;
 pub use dial::{Dial, Dialing, Network};
 
 use tokio::io::{AsyncRead, AsyncWrite};

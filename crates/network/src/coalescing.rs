@@ -1,0 +1,175 @@
+//! Combines the small writes of a busy HTTP/2 connection into one system call.
+//!
+//! The h2 crate writes each frame of 256 bytes or more on its own, and tokio runs a connection's task as soon as one
+//! stream has a frame. A connection that carries hundreds of streams would therefore make one system call per message,
+//! and that call costs more than handling the message.
+//!
+//! Here a flush only schedules the write. The write happens once the other ready tasks have run and added their frames.
+//! No timer is involved, so a process with nothing else to do writes at once. A connection on which the delay collects
+//! nothing mostly skips it.
+//!
+//! The scheduled write relies on the connection's task, which must flush or read whenever it is woken, and shut the
+//! connection down at the end. HTTP/2 connections do that. Any other protocol is passed through unchanged.
+
+use std::io::{self, IoSlice};
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Wake, Waker, ready};
+
+use futures::task::AtomicWaker;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// First bytes that the client of an HTTP/2 connection sends.
+const HTTP2_START: &[u8] = b"PRI * HTTP/2.0";
+/// Size from which a write is not buffered, because copying it would cost about as much as a system call.
+const LARGE_WRITE_BYTES: usize = 16 << 10;
+const MAX_BUFFERED_BYTES: usize = 64 << 10;
+/// Maximum number of writes that are not buffered after a delay has collected no second write.
+const MAX_UNBUFFERED_WRITES: u32 = 32;
+
+/// A connection that combines small writes if it carries HTTP/2.
+pub struct Coalescing<T> {
+    inner: T,
+    /// `None` until the first bytes are read or written.
+    is_http2: Option<bool>,
+    buffer: Vec<u8>,
+    /// Number of bytes of `buffer` that are written already.
+    written: usize,
+    /// Number of writes in `buffer`.
+    writes: u32,
+    is_write_scheduled: bool,
+    due: Arc<Due>,
+    /// Number of upcoming writes that are not buffered.
+    unbuffered_writes: u32,
+    /// Value that `unbuffered_writes` got after the last delay.
+    backoff: u32,
+}
+
+/// Signals that the other ready tasks have run, and wakes the connection's task.
+#[derive(Default)]
+struct Due {
+    is_due: AtomicBool,
+    task: AtomicWaker,
+}
+
+impl Wake for Due {
+    fn wake(self: Arc<Self>) {
+        self.is_due.store(true, Ordering::Release);
+        self.task.wake();
+    }
+}
+
+impl<T: AsyncWrite + Unpin> Coalescing<T> {
+    pub fn new(inner: T) -> Self {
+        Coalescing {
+            inner,
+            is_http2: None,
+            buffer: Vec::new(),
+            written: 0,
+            writes: 0,
+            is_write_scheduled: false,
+            due: Arc::default(),
+            unbuffered_writes: 0,
+            backoff: 0,
+        }
+    }
+
+    fn schedule_write(&mut self, cx: &Context<'_>) {
+        self.is_write_scheduled = true;
+        self.due.is_due.store(false, Ordering::Release);
+        self.due.task.register(cx.waker());
+        // The first poll of `yield_now` asks tokio to call the waker once the other ready tasks have run.
+        let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&Waker::from(self.due.clone())));
+    }
+
+    fn poll_write_buffer_if_due(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if !self.is_write_scheduled {
+            return Poll::Ready(Ok(()));
+        }
+        self.due.task.register(cx.waker());
+        if self.due.is_due.load(Ordering::Acquire) { self.poll_write_buffer(cx) } else { Poll::Ready(Ok(())) }
+    }
+
+    fn poll_write_buffer(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while self.written < self.buffer.len() {
+            match ready!(Pin::new(&mut self.inner).poll_write(cx, &self.buffer[self.written..]))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                bytes => self.written += bytes,
+            }
+        }
+        if std::mem::take(&mut self.is_write_scheduled) {
+            self.backoff = if self.writes > 1 { 0 } else { MAX_UNBUFFERED_WRITES.min(2 * self.backoff + 1) };
+            self.unbuffered_writes = self.backoff;
+        }
+        // Free the memory, because a gateway may have very many idle connections.
+        (self.buffer, self.written, self.writes) = (Vec::new(), 0, 0);
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<T> {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        let before = into.filled().len();
+        let read = Pin::new(&mut this.inner).poll_read(cx, into);
+        if this.is_http2.is_none() && into.filled().len() > before {
+            this.is_http2 = Some(into.filled()[before..].starts_with(HTTP2_START));
+        }
+        // Leave a write error to the next flush, so that the caller still gets what the peer has sent.
+        let _ = this.poll_write_buffer_if_due(cx);
+        read
+    }
+}
+
+impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let this = self.get_mut();
+        let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
+        // A tonic server writes its HTTP/2 settings before it reads anything, so the protocol may still be unknown.
+        if this.is_http2.is_none() && slices.first().is_some_and(|first| first.starts_with(HTTP2_START)) {
+            this.is_http2 = Some(true);
+            return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);
+        }
+        let is_buffered = this.is_http2 == Some(true) && bytes < LARGE_WRITE_BYTES && this.unbuffered_writes == 0;
+        if !is_buffered || this.buffer.len() + bytes > MAX_BUFFERED_BYTES {
+            ready!(this.poll_write_buffer(cx))?;
+            this.unbuffered_writes = this.unbuffered_writes.saturating_sub(1);
+            return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);
+        }
+        this.buffer.reserve(bytes);
+        slices.iter().for_each(|slice| this.buffer.extend_from_slice(slice));
+        this.writes += 1;
+        Poll::Ready(Ok(bytes))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        if !this.is_write_scheduled && !this.buffer.is_empty() {
+            this.schedule_write(cx);
+        }
+        ready!(this.poll_write_buffer_if_due(cx))?;
+        Pin::new(&mut this.inner).poll_flush(cx)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        ready!(this.poll_write_buffer(cx))?;
+        Pin::new(&mut this.inner).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests;
