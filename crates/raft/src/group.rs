@@ -2,6 +2,7 @@
 
 mod errors;
 mod keeper;
+mod shared_barrier;
 mod status;
 mod ticking;
 
@@ -29,6 +30,7 @@ pub use errors::{
     InitializeGroupError, LeadershipTransferError, LocalWriteError, MembershipError, ProposeError, ReadBarrierError,
 };
 pub(crate) use keeper::Keeper;
+pub(crate) use shared_barrier::SharedBarrier;
 pub use status::{GroupStatus, LeaderTerm, Leadership};
 pub(crate) use ticking::LastLeaderContact;
 
@@ -59,6 +61,7 @@ pub(crate) struct Replica {
     /// Limits the number of pending proposals. Each proposal holds one permit while it waits for its reply.
     pub(crate) proposals: Arc<Semaphore>,
     pub(crate) appends: Semaphore,
+    pub(crate) read_barrier: SharedBarrier,
     pub(crate) heard: Arc<LastLeaderContact>,
     /// True during a leadership transfer. New proposals are rejected, so that a follower can catch up fully.
     pub(crate) handing_over: AtomicBool,
@@ -135,6 +138,10 @@ impl Group {
     /// Returns once this replica has confirmed that it is still the leader, and has applied all writes acknowledged
     /// before the call.
     pub async fn read_barrier(&self) -> Result<(), ReadBarrierError> {
+        self.0.read_barrier.wait(|| self.clone().confirm_leadership()).await
+    }
+
+    async fn confirm_leadership(self) -> Result<(), ReadBarrierError> {
         let replica = &*self.0;
         if replica.node.is_damaged() {
             return Err(ReadBarrierError::Stopped);

@@ -154,6 +154,7 @@ impl RaftNode {
             appends: Semaphore::new(MAX_CONCURRENT_APPENDS),
             heard,
             handing_over: AtomicBool::new(false),
+            read_barrier: Default::default(),
             running: Mutex::new(Some(Running { keeper, stop_keeper, applier_gone: gone })),
         });
         // Register the replica before it starts. A peer may call back as soon as the replica sends its first request,
