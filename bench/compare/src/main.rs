@@ -29,6 +29,11 @@ use conclave_bench::{RESULTS, report, stop};
 use crate::nats::Fsync;
 use crate::work::System;
 
+/// The load generator shares the cores with the servers, and glibc's allocator took a quarter of its time in the watch
+/// workload. The clients of all compared systems use this allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 const USAGE: &str = "\
 cargo xtask bench nats       ours beside NATS JetStream, as it comes and with every write synced
 cargo xtask bench nats sustained

@@ -15,6 +15,7 @@ mod calls;
 mod services;
 mod session;
 
+mod commit;
 mod consumers;
 mod documents;
 mod messaging;

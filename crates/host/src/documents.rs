@@ -15,6 +15,7 @@ pub mod compactor;
 mod describe;
 pub mod edited;
 pub mod edits;
+mod in_commit;
 mod join;
 mod lookup;
 pub mod marks;
@@ -31,8 +32,10 @@ use conclave_types::{Clocks, DocumentPath, RoomUid};
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
+pub use admission::PushRequest;
 pub use change::{ChangeRequest, Prepared, prepare};
 pub use describe::{describe, list};
+pub use in_commit::{CommitOutlook, UpdateInCommit};
 pub use join::{ContentKnownToClient, MissingUpdate, MissingUpdates, join};
 pub use lookup::open;
 pub use restore::restore;

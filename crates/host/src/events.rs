@@ -5,6 +5,7 @@
 //! reads from storage until the subscriber has caught up, and from the hub afterwards.
 
 pub mod changes;
+pub mod commits;
 pub mod ephemeral;
 pub mod feed;
 pub mod hub;

@@ -353,6 +353,7 @@ fn published(room: &RoomName, now: Timestamp, change: &Change) -> PublishedEvent
     let last_published =
         v1::ParticipantChange { kind: kind.into(), participant: Some(participant(room, &change.participant)) };
     let event = v1::Event {
+        commit_revision: 0,
         revision: 0,
         time: Some(timestamp(now)),
         participant: doer.map(ParticipantName::to_string).unwrap_or_default(),
@@ -360,6 +361,7 @@ fn published(room: &RoomName, now: Timestamp, change: &Change) -> PublishedEvent
     };
     PublishedEvent {
         revision: Revision(0),
+        commit_revision: Revision(0),
         origin: change.by,
         audience: Audience::All,
         about: EventSubject::Participants,

@@ -5,7 +5,7 @@
 //! copies its bytes once per recipient, and encodes no event again. A recipient decodes the batch with
 //! [`EventBatch::events`].
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes};
 use conclave_types::Timestamp;
 use prost::DecodeError;
 use prost::Message;
@@ -20,6 +20,7 @@ const EVENTS: u32 = 1;
 const REVISION: u32 = 1;
 const TIME: u32 = 2;
 const PARTICIPANT: u32 = 3;
+const COMMIT_REVISION: u32 = 4;
 const MESSAGE: u32 = 10;
 const DOCUMENT_UPDATE: u32 = 11;
 /// Field numbers of `DocumentUpdate`.
@@ -29,15 +30,24 @@ const STATE: u32 = 3;
 const PART: u32 = 4;
 const MORE: u32 = 5;
 
-/// One event, encoded as an element of `EventBatch.events`: field key, length and message.
+/// One encoded `Event` message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EncodedEvent(Bytes);
 
 impl EncodedEvent {
     pub fn of(event: &v1::Event) -> Self {
-        let mut bytes = BytesMut::with_capacity(event.encoded_len() + 6);
-        prost::encoding::message::encode(EVENTS, event, &mut bytes);
-        EncodedEvent(bytes.freeze())
+        EncodedEvent(event.encode_to_vec().into())
+    }
+
+    /// Sets the event's `commit_revision`. Copies the event, unless the revision is 0.
+    pub fn with_commit_revision(self, revision: u64) -> Self {
+        if revision == 0 {
+            return self;
+        }
+        let mut bytes = Vec::with_capacity(self.0.len() + encoded_uint_field_len(COMMIT_REVISION, revision));
+        bytes.extend_from_slice(&self.0);
+        put_uint(&mut bytes, COMMIT_REVISION, revision);
+        EncodedEvent(bytes.into())
     }
 
     /// Encodes a message event. The sender's encoded `NewMessage` is embedded unchanged, including unknown fields.
@@ -85,7 +95,7 @@ impl EncodedEvent {
 
     /// Returns the number of bytes that this event adds to a batch.
     pub fn len(&self) -> usize {
-        self.0.len()
+        encoded_message_field_len(EVENTS, self.0.len())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -141,8 +151,7 @@ fn encoded(
         + time.map_or(0, |time| encoded_message_field_len(TIME, time.encoded_len()))
         + encoded_bytes_field_len(PARTICIPANT, participant.as_bytes())
         + encoded_message_field_len(kind.field, kind.len);
-    let mut bytes = Vec::with_capacity(encoded_message_field_len(EVENTS, event_len));
-    put_key_and_length(&mut bytes, EVENTS, event_len);
+    let mut bytes = Vec::with_capacity(event_len);
     put_uint(&mut bytes, REVISION, revision);
     if let Some(time) = time {
         put_key_and_length(&mut bytes, TIME, time.encoded_len());
@@ -190,9 +199,9 @@ fn put_uint(out: &mut Vec<u8>, field: u32, value: u64) {
 }
 
 /// An ordered list of already encoded events.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct EventBatch {
-    chunks: Vec<Bytes>,
+    events: Vec<EncodedEvent>,
     len: usize,
 }
 
@@ -204,8 +213,8 @@ impl EventBatch {
     }
 
     pub fn push(&mut self, event: &EncodedEvent) {
-        self.len += event.0.len();
-        self.chunks.push(event.0.clone());
+        self.len += event.len();
+        self.events.push(event.clone());
     }
 
     pub fn is_empty(&self) -> bool {
@@ -219,36 +228,26 @@ impl EventBatch {
 
     /// Returns the number of events without decoding them.
     pub fn count(&self) -> usize {
-        // Both `push` and decoding add exactly one chunk per event.
-        self.chunks.len()
+        self.events.len()
     }
 
-    /// Decodes the events.
+    /// Decodes the events. Their payloads share the memory of the batch.
     pub fn events(&self) -> Result<Vec<v1::Event>, DecodeError> {
-        #[derive(Clone, PartialEq, Message)]
-        struct Decoded {
-            #[prost(message, repeated, tag = "1")]
-            events: Vec<v1::Event>,
+        let mut events = Vec::with_capacity(self.events.len());
+        for event in &self.events {
+            events.push(v1::Event::decode(event.0.clone())?);
         }
-        // Join the chunks into one buffer, so that decoded payloads can be slices of it.
-        let whole = match &self.chunks[..] {
-            [only] => only.clone(),
-            chunks => Bytes::from(chunks.concat()),
-        };
-        Ok(Decoded::decode(whole)?.events)
-    }
-}
-
-/// Batches are equal if their bytes are equal, regardless of chunk boundaries.
-impl PartialEq for EventBatch {
-    fn eq(&self, other: &Self) -> bool {
-        self.len == other.len && self.chunks.iter().flatten().eq(other.chunks.iter().flatten())
+        Ok(events)
     }
 }
 
 impl Message for EventBatch {
     fn encode_raw(&self, buffer: &mut impl BufMut) {
-        self.chunks.iter().for_each(|chunk| buffer.put_slice(chunk));
+        for EncodedEvent(event) in &self.events {
+            encode_key(EVENTS, WireType::LengthDelimited, buffer);
+            encode_varint(event.len() as u64, buffer);
+            buffer.put_slice(event);
+        }
     }
 
     fn merge_field(
@@ -263,10 +262,9 @@ impl Message for EventBatch {
         }
         let mut event = Bytes::new();
         prost::encoding::bytes::merge(wire_type, &mut event, buffer, context)?;
-        let mut chunk = BytesMut::with_capacity(event.len() + 6);
-        prost::encoding::bytes::encode(EVENTS, &event, &mut chunk);
-        self.len += chunk.len();
-        self.chunks.push(chunk.freeze());
+        let event = EncodedEvent(event);
+        self.len += event.len();
+        self.events.push(event);
         Ok(())
     }
 
@@ -309,7 +307,7 @@ mod tests {
             };
             let update = v1::DocumentUpdate { document, update: update.into(), state, part, more };
             let kind = Some(v1::event::Kind::DocumentUpdate(update));
-            let event = v1::Event { revision, time: time.map(timestamp), participant, kind };
+            let event = v1::Event { revision, time: time.map(timestamp), participant, kind, commit_revision: 0 };
             prop_assert_eq!(encoded, EncodedEvent::of(&event));
         }
 
@@ -325,7 +323,7 @@ mod tests {
             let encoded = EncodedEvent::message(revision, time, "ada", &sent.encode_to_vec(), lane, &to);
             let message = v1::Message { r#type, body, lane: lane.into(), to, ..Default::default() };
             let kind = Some(v1::event::Kind::Message(message));
-            let event = v1::Event { revision, time: Some(timestamp(time)), participant: "ada".into(), kind };
+            let event = v1::Event { revision, time: Some(timestamp(time)), participant: "ada".into(), kind, commit_revision: 0 };
             prop_assert_eq!(encoded, EncodedEvent::of(&event));
         }
     }
@@ -352,6 +350,14 @@ mod tests {
     }
 
     #[test]
+    fn commit_revision_can_be_added_to_an_encoded_event() {
+        let mut batch = EventBatch::default();
+        batch.push(&EncodedEvent::of(&event(3)).with_commit_revision(300));
+        assert_eq!(batch.events().expect("events"), [v1::Event { commit_revision: 300, ..event(3) }]);
+        assert_eq!(batch.len(), batch.encode_to_vec().len());
+    }
+
+    #[test]
     fn message_event_preserves_the_senders_bytes() {
         let sent = v1::NewMessage { r#type: "chat".into(), body: Bytes::from_static(b"hi"), ..Default::default() };
         let mut sent = sent.encode_to_vec();
@@ -367,6 +373,6 @@ mod tests {
         };
         assert_eq!((participant.as_str(), message.r#type.as_str(), &message.body[..]), ("alice", "chat", &b"hi"[..]));
         assert_eq!((message.lane(), &message.to[..]), (v1::Lane::Ephemeral, &to[..]));
-        assert!(batch.chunks[0].windows(3).any(|bytes| bytes == [0xe0, 0x03, 5]));
+        assert!(batch.events[0].0.windows(3).any(|bytes| bytes == [0xe0, 0x03, 5]));
     }
 }

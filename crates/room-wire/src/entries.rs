@@ -32,6 +32,7 @@ pub fn change(key: &EntryKey, change: EntryChange) -> v1::event::Kind {
 
 pub fn event(stored: StoredEntryChange) -> v1::Event {
     v1::Event {
+        commit_revision: 0,
         revision: stored.revision.0,
         time: Some(timestamp(stored.time)),
         participant: stored.participant.map(|participant| participant.to_string()).unwrap_or_default(),

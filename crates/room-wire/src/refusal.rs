@@ -24,6 +24,18 @@ pub fn refused(refusal: Refusal) -> ApiError {
             let message = format!("deliveries[{index}] was never issued by this queue");
             return ApiError::new(ErrorReason::DeliveryUnknown, message).with("index", index);
         }
+        Refusal::DeliveryStale { .. } => {
+            return delivery_ended_error("the lease has expired, or the item was delivered again", "STALE");
+        }
+        Refusal::DeliveryAlreadyDone { .. } => {
+            return delivery_ended_error("the delivery was already acknowledged", "ALREADY_DONE");
+        }
+        Refusal::DocumentDiffers { revision: Revision(0) } => {
+            return write_condition_failed_error("the document is absent", Revision(0));
+        }
+        Refusal::DocumentDiffers { revision } => {
+            return write_condition_failed_error(&format!("the document exists and has revision {revision}"), revision);
+        }
         Refusal::DocumentNotFound => (ErrorReason::DocumentNotFound, "the document does not exist"),
         Refusal::DocumentExists => return ApiError::document_exists(),
         Refusal::DocumentLimit => return ApiError::document_limit(),
@@ -79,6 +91,11 @@ pub fn refused(refusal: Refusal) -> ApiError {
 fn write_condition_failed_error(found: &str, revision: Revision) -> ApiError {
     let error = ApiError::new(ErrorReason::ConditionFailed, format!("the condition does not hold: {found}"));
     error.with("field", "condition").with("revision", revision)
+}
+
+fn delivery_ended_error(found: &str, result: &str) -> ApiError {
+    let message = format!("{found}: discard the work for this delivery");
+    ApiError::new(ErrorReason::ConditionFailed, message).with("delivery", result)
 }
 
 fn key_value_state_full_error(field: &str, limit: u64) -> ApiError {

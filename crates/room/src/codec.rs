@@ -100,18 +100,24 @@ impl Writer {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Writes the output of `content`, at most 127 bytes, with a length prefix. Returns the byte range of the content.
-    pub fn short(
+    /// Writes the output of `content` with a length prefix. Returns the byte range of the content.
+    pub fn with_length(
         &mut self,
         content: impl FnOnce(&mut Writer) -> Result<(), TableError>,
     ) -> Result<Range<usize>, TableError> {
         let at = self.bytes.len();
         self.bytes.push(0);
         content(self)?;
-        let content = at + 1..self.bytes.len();
-        let length = u8::try_from(content.len()).ok().filter(|length| *length < 0x80);
-        self.bytes[at] = length.ok_or_else(|| TableError(format!("{} bytes are no short field", content.len())))?;
-        Ok(content)
+        let length = self.bytes.len() - at - 1;
+        if length < 0x80 {
+            self.bytes[at] = length as u8;
+        } else {
+            // Only one byte was reserved for the length, because nearly all content is short.
+            let content = self.bytes.split_off(at + 1);
+            self.bytes.truncate(at);
+            self.bytes(&content);
+        }
+        Ok(self.bytes.len() - length..self.bytes.len())
     }
 
     pub fn len(&self) -> usize {

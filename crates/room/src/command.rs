@@ -28,6 +28,15 @@ impl Command {
         }
     }
 
+    /// Returns the number of writes for which the command counts towards the limits of a log entry. A commit counts as
+    /// its writes.
+    pub fn writes(&self) -> usize {
+        match &self.operation {
+            Operation::Commit(commit) => commit.writes.len(),
+            _ => self.outcomes(),
+        }
+    }
+
     /// Merges `next` into this command if the two are consecutive frames of one session and send to the same queue.
     /// Each frame must send a single item without options. Returns `next` if it cannot be merged.
     pub fn join(&mut self, next: Command) -> Option<Command> {

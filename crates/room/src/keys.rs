@@ -39,6 +39,8 @@
 //! 51  state entry         key                  53  change of an entry  revision:u64
 //! 52  entry expiry        time:u64 key         54  large changed entry revision:u64
 //!
+//! 03  summary of commits                       04  commit              revision:u64 (its last)
+//!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
@@ -55,6 +57,7 @@
 //! All timers of a shard are in one index sorted by deadline (the due index), so the leader only watches its first key.
 //! Item keys contain a queue's number instead of its name, which keeps the keys short and of fixed size.
 
+mod commits;
 mod documents;
 mod due;
 mod entries;
@@ -92,6 +95,8 @@ const CLASS_DEPARTURE: u8 = 0x08;
 pub(crate) enum Tag {
     Header = 0x00,
     Labels = 0x01,
+    CommitSummary = 0x03,
+    Commit = 0x04,
     Session = 0x10,
     StoredOutcomes = 0x14,
     DocumentMetadata = 0x20,

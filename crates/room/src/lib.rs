@@ -27,6 +27,8 @@ pub(crate) mod message;
 
 pub(crate) mod entry;
 
+pub(crate) mod commit;
+
 pub(crate) mod session;
 
 pub(crate) mod request;
@@ -54,6 +56,9 @@ pub use command::{
     Command, Configure, ConsumerStreamEvent, ItemOptions, MessageRetention, NotBefore, Origin, Receiver, SessionFrame,
     Stamp,
 };
+pub use commit::condition::CommitCondition;
+pub use commit::spans::CommitSpan;
+pub use commit::{CommitPart, Committed};
 pub use entry::Entry;
 pub use entry::changes::EntryChange;
 pub use entry::condition::EntryCondition;

@@ -44,7 +44,7 @@ macro_rules! operations {
                 }
             }
 
-            fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+            pub(crate) fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
                 match self {
                     $(Operation::$name(operation) => operation.apply(state),)*
                 }
@@ -87,6 +87,7 @@ operations! {
     AddToEntry in entry::add = Some(21),
     DeleteEntry in entry::delete = Some(22),
     UpdateStateLimits in entry::update_limits = Some(23),
+    Commit in commit = Some(24),
     Advance in advance = None,
 }
 
@@ -117,6 +118,10 @@ impl Operation {
             Err(ApplyError::Refused(refusal)) => {
                 state.rollback();
                 Ok(Outcome::Refused(refusal))
+            }
+            Err(ApplyError::PartRefused(part, refusal)) => {
+                state.rollback();
+                Ok(Outcome::CommitRefused { part, refusal })
             }
             Err(ApplyError::Table(error)) => Err(error),
         }

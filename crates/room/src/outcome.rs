@@ -1,7 +1,7 @@
 //! Defines the outcomes and effects that applying a command returns.
 //!
-//! An outcome that is stored for retries holds only codes, ids and revisions, and never item bodies. Its encoding takes
-//! at most 64 bytes. Effects are hints for the leader. Losing an effect is harmless, because a new leader rebuilds its
+//! An outcome that is stored for retries holds only codes, ids and revisions, and never item bodies. Effects are hints
+//! for the leader. Losing an effect is harmless, because a new leader rebuilds its
 //! in-memory state from storage.
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use conclave_types::{
     RoomUid, SessionId, Timestamp,
 };
 
+use crate::commit::{CommitPart, Committed};
 use crate::entry::Entry;
 use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
@@ -119,6 +120,12 @@ pub enum Outcome {
         deleted: bool,
         previous: Option<Box<Entry>>,
     },
+    Committed(Committed),
+    /// The commit had no effect, because one of its conditions or writes was refused.
+    CommitRefused {
+        part: CommitPart,
+        refusal: Refusal,
+    },
     /// `more` is true if the command reached its work limit before all due work was done.
     Advanced {
         more: bool,
@@ -182,6 +189,19 @@ pub enum Refusal {
     /// The command lists a delivery id that the queue never issued. `index` is the id's position in the command.
     DeliveryUnknown {
         index: u32,
+    },
+    /// A commit needs a delivery whose lease has expired or whose item was delivered again. `index` is the delivery's
+    /// position in the write.
+    DeliveryStale {
+        index: u32,
+    },
+    /// A commit needs a delivery that was already acknowledged. `index` is the delivery's position in the write.
+    DeliveryAlreadyDone {
+        index: u32,
+    },
+    /// The document does not meet a commit's condition. `revision` is the document's revision, or 0 if it is absent.
+    DocumentDiffers {
+        revision: Revision,
     },
     DocumentNotFound,
     DocumentExists,
@@ -260,6 +280,8 @@ pub enum Effect {
 pub struct Change {
     pub room: RoomUid,
     pub revision: Revision,
+    /// Last revision of the commit that made the change, if that commit took several revisions; otherwise 0.
+    pub commit_revision: Revision,
     pub time: Timestamp,
     /// The participant that made the change, or `None` if no participant did.
     pub participant: Option<ParticipantName>,

@@ -2,6 +2,7 @@
 //!
 //! All reads for one response use the same `TableReads`, which is a consistent view of the state.
 
+mod commits;
 mod documents;
 mod entries;
 mod items;
@@ -20,6 +21,7 @@ use crate::room::{RoomHeader, RoomState};
 use crate::state::{ShardHeader, load};
 use crate::{TableError, TableReads};
 
+pub use commits::*;
 pub use documents::*;
 pub use entries::*;
 pub use items::*;

@@ -111,6 +111,11 @@ pub(crate) fn load_stored_push_outcome(
     stored_outcome::decode(kept.outcome).map(Some)
 }
 
+/// True if an outcome is stored for this request id.
+pub(crate) fn is_stored(reads: &(impl TableReads + ?Sized), keys: &Keys, id: &[u8]) -> Result<bool, TableError> {
+    Ok(reads.get(&keys.request(id))?.is_some())
+}
+
 /// Deletes the stored outcome of an expired request id.
 pub(crate) fn forget(state: &mut State<'_>, deadline: Timestamp, id: Vec<u8>, budget: &mut Budget) {
     budget.spend(1);

@@ -20,7 +20,7 @@ use crate::keys::{Due, Keys, QueueNumber};
 use crate::overlay::Overlay;
 use crate::queue::{QueueHeader, QueueStatus};
 use crate::session::CurrentEntryOutcomes;
-use crate::{Change, ChangeKind, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
+use crate::{Change, ChangeKind, CommitSpan, Effect, Endings, Stamp, TableError, TableReads, Tables, Writes};
 
 use effects::Effects;
 
@@ -217,6 +217,12 @@ impl<'a> State<'a> {
         self.effects.emit(change);
     }
 
+    /// Records that the changes at the revisions of `span` belong to one commit. A rollback does not undo this call, so
+    /// the commit must not be refused afterwards.
+    pub fn mark_changes_as_commit(&mut self, room: RoomUid, span: CommitSpan) {
+        self.effects.add_commit(room, span);
+    }
+
     /// Marks a queue as changed. At the end of the log entry, watchers get the item counts of each marked queue.
     pub fn queue_changed(&mut self, room: RoomUid, queue: QueueNumber) {
         self.effects.queue_changed(room, queue);
@@ -224,7 +230,8 @@ impl<'a> State<'a> {
 
     fn change(&self, room: RoomUid, revision: Revision, actor: Actor, kind: ChangeKind) -> Effect {
         let Actor { participant, session } = actor;
-        Effect::Changed(Change { room, revision, time: self.clock(), participant, session, kind })
+        let (commit_revision, time) = (Revision(0), self.clock());
+        Effect::Changed(Change { room, revision, commit_revision, time, participant, session, kind })
     }
 
     /// Returns the outcomes of one session's commands that were applied so far in the current log entry.

@@ -1,13 +1,19 @@
 //! Encodes the outcomes that are stored for retries, keyed by session sequence number or by request id.
 //!
-//! A stored outcome has only codes, ids and revisions, at most 64 bytes. It never contains an item body.
+//! A stored outcome has only codes, ids and revisions, and never an item body. It takes at most 64 bytes, except for
+//! the outcome of a [`commit`], which takes a few bytes for each write.
+
+mod commit;
+mod refusal;
 
 use bytes::Bytes;
 use conclave_types::limits::MAX_BATCH_ITEMS;
 use conclave_types::{Revision, RoomNumber, RoomUid, Slot};
 
 use crate::codec::{Reader, Writer};
-use crate::{CancelResult, DeliveryResult, Outcome, Refusal, TableError};
+use crate::{CancelResult, CommitPart, DeliveryResult, Outcome, TableError};
+
+use refusal::{read_refusal, write_refusal};
 
 const ROOM_CREATED: u8 = 1;
 const ROOM_UPDATED: u8 = 2;
@@ -31,6 +37,9 @@ const QUEUE_DELETED: u8 = 19;
 const ENTRY_PUT: u8 = 20;
 const ENTRY_ADDED: u8 = 21;
 const ENTRY_DELETED: u8 = 22;
+const COMMITTED: u8 = 23;
+const CONDITION_REFUSED: u8 = 24;
+const WRITE_REFUSED: u8 = 25;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
 /// Those outcomes are never stored, because a retry computes them again.
@@ -101,6 +110,19 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
             write_kind_and_revision(writer, ENTRY_DELETED, *revision);
             writer.u8((*deleted).into());
         }
+        Outcome::Committed(committed) => {
+            writer.u8(COMMITTED);
+            commit::write(committed, writer)?;
+        }
+        Outcome::CommitRefused { part, refusal } => {
+            let (kind, index) = match *part {
+                CommitPart::Condition(index) => (CONDITION_REFUSED, index),
+                CommitPart::Write(index) => (WRITE_REFUSED, index),
+            };
+            writer.u8(kind);
+            writer.varint(index.into());
+            write_refusal(*refusal, writer);
+        }
         Outcome::Refused(refusal) => {
             writer.u8(REFUSED);
             write_refusal(*refusal, writer);
@@ -120,6 +142,20 @@ fn write_kind_and_revision(writer: &mut Writer, kind: u8, revision: Revision) {
 pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
     let mut reader = Reader::inner(bytes, "kept outcome");
     let outcome = match reader.u8()? {
+        COMMITTED => Outcome::Committed(commit::read(&mut reader)?),
+        kind @ (CONDITION_REFUSED | WRITE_REFUSED) => {
+            let part = if kind == WRITE_REFUSED { CommitPart::Write } else { CommitPart::Condition };
+            Outcome::CommitRefused { part: part(reader.u32()?), refusal: read_refusal(&mut reader)? }
+        }
+        kind => read_single_write(kind, &mut reader)?,
+    };
+    reader.end()?;
+    Ok(outcome)
+}
+
+/// Reads the outcome of any operation other than a commit.
+fn read_single_write(kind: u8, reader: &mut Reader) -> Result<Outcome, TableError> {
+    Ok(match kind {
         ROOM_CREATED => {
             let slot = u16::try_from(reader.varint()?).map_err(|_| reader.damaged("slot"))?;
             let room = RoomUid { slot: Slot(slot), number: RoomNumber(reader.varint()?) };
@@ -144,18 +180,18 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
         }
         kind @ (SENT | SENT_WITH_DUPLICATES) => {
             let (first_item, revision) = (reader.varint()?, reader.revision()?);
-            let duplicates = if kind == SENT { Vec::new() } else { read_index_bitmap(&mut reader)? };
+            let duplicates = if kind == SENT { Vec::new() } else { read_index_bitmap(reader)? };
             Outcome::Sent { first_item, revision, duplicates }
         }
         SETTLED => {
             let revision = reader.revision()?;
-            Outcome::Settled { results: read_two_bit_codes(&mut reader, delivery_result_from_code)?, revision }
+            Outcome::Settled { results: read_two_bit_codes(reader, delivery_result_from_code)?, revision }
         }
         QUEUE_CONFIGURED => Outcome::QueueConfigured { revision: reader.revision()? },
         QUEUE_DELETED => Outcome::QueueDeleted { revision: reader.revision()? },
         ITEMS_CANCELLED => {
             let revision = reader.revision()?;
-            Outcome::ItemsCancelled { results: read_two_bit_codes(&mut reader, cancel_result_from_code)?, revision }
+            Outcome::ItemsCancelled { results: read_two_bit_codes(reader, cancel_result_from_code)?, revision }
         }
         ITEMS_MOVED => {
             let revision = reader.revision()?;
@@ -172,11 +208,9 @@ pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
         ENTRY_DELETED => {
             Outcome::EntryDeleted { revision: reader.revision()?, deleted: reader.flag()?, previous: None }
         }
-        REFUSED => Outcome::Refused(read_refusal(&mut reader)?),
+        REFUSED => Outcome::Refused(read_refusal(reader)?),
         _ => return Err(reader.damaged("unknown kind")),
-    };
-    reader.end()?;
-    Ok(outcome)
+    })
 }
 
 /// Writes a set of indices as a bitmap, starting with the bit for index 0. Indices of 128 and above are ignored.
@@ -243,251 +277,5 @@ fn cancel_result_from_code(code: u8) -> Option<CancelResult> {
         .find(|result| cancel_result_to_code(*result) == code)
 }
 
-const DELIVERY_UNKNOWN: u8 = 6;
-
-fn write_refusal(refusal: Refusal, writer: &mut Writer) {
-    writer.u8(match refusal {
-        Refusal::RoomNotFound => 1,
-        Refusal::RoomExists => 2,
-        Refusal::EtagMismatch => 3,
-        Refusal::QueueNotFound => 4,
-        Refusal::QueueLimit => 5,
-        Refusal::DeliveryUnknown { .. } => DELIVERY_UNKNOWN,
-        Refusal::Superseded => 7,
-        Refusal::SessionExpired => 8,
-        Refusal::SessionForeign => 9,
-        Refusal::NotApplied => 10,
-        Refusal::RequestIdReused => 11,
-        Refusal::DocumentNotFound => 12,
-        Refusal::DocumentExists => 13,
-        Refusal::DocumentLimit => 14,
-        Refusal::NeedSync => 15,
-        Refusal::QueueExists => 16,
-        Refusal::QueueClosed => 17,
-        Refusal::QueueFull => 18,
-        Refusal::SameQueue => 19,
-        Refusal::VersionNotFound => 20,
-        Refusal::VersionLimit => 21,
-        Refusal::QueueNotEmpty => 22,
-        Refusal::EntryDiffers { .. } => 23,
-        Refusal::PrefixChanged { .. } => 24,
-        Refusal::RevisionTooOld { .. } => 25,
-        Refusal::RevisionAhead { .. } => 26,
-        Refusal::TooManyEntries { .. } => 27,
-        Refusal::StateTooLarge { .. } => 28,
-        Refusal::NotAnInteger => 29,
-        Refusal::IntegerOverflow => 30,
-    });
-    match refusal {
-        Refusal::DeliveryUnknown { index } => writer.varint(index.into()),
-        Refusal::EntryDiffers { revision }
-        | Refusal::PrefixChanged { revision }
-        | Refusal::RevisionTooOld { kept_after: revision }
-        | Refusal::RevisionAhead { revision } => writer.revision(revision),
-        Refusal::TooManyEntries { limit } | Refusal::StateTooLarge { limit } => writer.varint(limit),
-        _ => {}
-    }
-}
-
-fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
-    Ok(match reader.u8()? {
-        1 => Refusal::RoomNotFound,
-        2 => Refusal::RoomExists,
-        3 => Refusal::EtagMismatch,
-        4 => Refusal::QueueNotFound,
-        5 => Refusal::QueueLimit,
-        DELIVERY_UNKNOWN => Refusal::DeliveryUnknown { index: reader.u32()? },
-        7 => Refusal::Superseded,
-        8 => Refusal::SessionExpired,
-        9 => Refusal::SessionForeign,
-        10 => Refusal::NotApplied,
-        11 => Refusal::RequestIdReused,
-        12 => Refusal::DocumentNotFound,
-        13 => Refusal::DocumentExists,
-        14 => Refusal::DocumentLimit,
-        15 => Refusal::NeedSync,
-        16 => Refusal::QueueExists,
-        17 => Refusal::QueueClosed,
-        18 => Refusal::QueueFull,
-        19 => Refusal::SameQueue,
-        20 => Refusal::VersionNotFound,
-        21 => Refusal::VersionLimit,
-        22 => Refusal::QueueNotEmpty,
-        23 => Refusal::EntryDiffers { revision: reader.revision()? },
-        24 => Refusal::PrefixChanged { revision: reader.revision()? },
-        25 => Refusal::RevisionTooOld { kept_after: reader.revision()? },
-        26 => Refusal::RevisionAhead { revision: reader.revision()? },
-        27 => Refusal::TooManyEntries { limit: reader.varint()? },
-        28 => Refusal::StateTooLarge { limit: reader.varint()? },
-        29 => Refusal::NotAnInteger,
-        30 => Refusal::IntegerOverflow,
-        _ => return Err(reader.damaged("unknown refusal")),
-    })
-}
-
 #[cfg(test)]
-mod tests {
-    use conclave_types::DocumentNumber;
-    use proptest::prelude::*;
-
-    use super::*;
-
-    /// Maximum encoded size of an outcome that is stored for retries.
-    const MAX_OUTCOME_BYTES: usize = 64;
-
-    fn outcome() -> impl Strategy<Value = Outcome> {
-        let revision = || any::<u64>().prop_map(Revision);
-        let result =
-            prop_oneof![Just(DeliveryResult::Done), Just(DeliveryResult::AlreadyDone), Just(DeliveryResult::Stale)];
-        let cancelled =
-            prop_oneof![Just(CancelResult::Cancelled), Just(CancelResult::Gone), Just(CancelResult::InFlight)];
-        let indices = prop::collection::btree_set(0..MAX_BATCH_ITEMS as u32, 0..MAX_BATCH_ITEMS);
-        let three = || (any::<u64>(), any::<u64>(), any::<u64>().prop_map(Revision));
-        prop_oneof![
-            (any::<u16>(), any::<u64>(), revision()).prop_map(|(slot, number, revision)| Outcome::RoomCreated {
-                room: RoomUid { slot: Slot(slot), number: RoomNumber(number) },
-                revision
-            }),
-            revision().prop_map(|revision| Outcome::RoomUpdated { revision }),
-            revision().prop_map(|revision| Outcome::RoomDeleted { revision }),
-            (any::<u64>(), revision(), indices).prop_map(|(first_item, revision, indices)| Outcome::Sent {
-                first_item,
-                revision,
-                duplicates: indices.into_iter().collect()
-            }),
-            (prop::collection::vec(result, 0..=MAX_BATCH_ITEMS), revision())
-                .prop_map(|(results, revision)| Outcome::Settled { results, revision }),
-            (prop::collection::vec(cancelled, 0..=MAX_BATCH_ITEMS), revision())
-                .prop_map(|(results, revision)| Outcome::ItemsCancelled { results, revision }),
-            revision().prop_map(|revision| Outcome::QueueConfigured { revision }),
-            revision().prop_map(|revision| Outcome::QueueDeleted { revision }),
-            three().prop_map(|(moved, left, revision)| Outcome::ItemsMoved { moved, left, revision }),
-            three().prop_map(|(purged, left, revision)| Outcome::ItemsPurged { purged, left, revision }),
-            revision().prop_map(|revision| Outcome::Pushed { revision }),
-            revision().prop_map(|revision| Outcome::DocumentRenamed { revision }),
-            revision().prop_map(|revision| Outcome::DocumentDeleted { revision }),
-            revision().prop_map(|revision| Outcome::Posted { revision }),
-            revision().prop_map(|revision| Outcome::VersionCreated { revision }),
-            revision().prop_map(|revision| Outcome::VersionDeleted { revision }),
-            (any::<u32>(), any::<bool>(), revision()).prop_map(|(number, created, revision)| {
-                Outcome::DocumentReady { document: DocumentNumber(number), created, revision }
-            }),
-            revision().prop_map(|revision| Outcome::EntryPut { revision, previous: None }),
-            (revision(), any::<i64>()).prop_map(|(revision, sum)| Outcome::EntryAdded {
-                revision,
-                sum,
-                previous: None
-            }),
-            (revision(), any::<bool>()).prop_map(|(revision, deleted)| Outcome::EntryDeleted {
-                revision,
-                deleted,
-                previous: None
-            }),
-            refusal().prop_map(Outcome::Refused),
-        ]
-    }
-
-    fn refusal() -> impl Strategy<Value = Refusal> {
-        prop_oneof![
-            any::<u32>().prop_map(|index| Refusal::DeliveryUnknown { index }),
-            any::<u64>().prop_flat_map(|number| prop::sample::select(vec![
-                Refusal::EntryDiffers { revision: Revision(number) },
-                Refusal::PrefixChanged { revision: Revision(number) },
-                Refusal::RevisionTooOld { kept_after: Revision(number) },
-                Refusal::RevisionAhead { revision: Revision(number) },
-                Refusal::TooManyEntries { limit: number },
-                Refusal::StateTooLarge { limit: number },
-            ])),
-            prop::sample::select(vec![
-                Refusal::RoomNotFound,
-                Refusal::RoomExists,
-                Refusal::EtagMismatch,
-                Refusal::QueueNotFound,
-                Refusal::QueueLimit,
-                Refusal::Superseded,
-                Refusal::SessionExpired,
-                Refusal::SessionForeign,
-                Refusal::NotApplied,
-                Refusal::RequestIdReused,
-                Refusal::DocumentNotFound,
-                Refusal::DocumentExists,
-                Refusal::DocumentLimit,
-                Refusal::NeedSync,
-                Refusal::QueueExists,
-                Refusal::QueueClosed,
-                Refusal::QueueFull,
-                Refusal::SameQueue,
-                Refusal::VersionNotFound,
-                Refusal::VersionLimit,
-                Refusal::QueueNotEmpty,
-                Refusal::NotAnInteger,
-                Refusal::IntegerOverflow,
-            ]),
-        ]
-    }
-
-    proptest! {
-        #[test]
-        fn stored_outcomes_round_trip_within_the_size_limit(outcome in outcome()) {
-            let bytes = encode(&outcome).unwrap();
-            prop_assert!(bytes.len() <= MAX_OUTCOME_BYTES, "{} bytes", bytes.len());
-            prop_assert_eq!(decode(bytes).unwrap(), outcome);
-        }
-
-        #[test]
-        fn decoding_arbitrary_bytes_never_panics(bytes: Vec<u8>) {
-            let _ = decode(bytes.into());
-        }
-    }
-
-    #[test]
-    fn stored_outcome_of_the_largest_ack_batch_fits_the_size_limit() {
-        let acked =
-            Outcome::Settled { results: vec![DeliveryResult::Stale; MAX_BATCH_ITEMS], revision: Revision(u64::MAX) };
-        assert_eq!(encode(&acked).unwrap().len(), 45);
-    }
-
-    #[test]
-    fn outcome_encoding_is_stable() {
-        let acked = Outcome::Settled {
-            results: [1, 2, 3, 1, 2].into_iter().filter_map(delivery_result_from_code).collect(),
-            revision: Revision(9),
-        };
-        assert_eq!(&encode(&acked).unwrap()[..], [5, 9, 5, 0b01_11_10_01, 2]);
-        let sent = Outcome::Sent { first_item: 3, revision: Revision(9), duplicates: vec![1, 9] };
-        assert_eq!(&encode(&sent).unwrap()[..], [12, 3, 9, 2, 0b10, 0b10]);
-        let cancelled = Outcome::ItemsCancelled {
-            results: [1, 2, 3].into_iter().filter_map(cancel_result_from_code).collect(),
-            revision: Revision(9),
-        };
-        assert_eq!(&encode(&cancelled).unwrap()[..], [14, 9, 3, 0b11_10_01]);
-        let moved = Outcome::ItemsMoved { moved: 1, left: 2, revision: Revision(9) };
-        assert_eq!(&encode(&moved).unwrap()[..], [15, 9, 1, 2]);
-        let purged = Outcome::ItemsPurged { purged: 1, left: 2, revision: Revision(9) };
-        assert_eq!(&encode(&purged).unwrap()[..], [16, 9, 1, 2]);
-        let unknown = Outcome::Refused(Refusal::DeliveryUnknown { index: 4 });
-        assert_eq!(&encode(&unknown).unwrap()[..], [6, 6, 4]);
-
-        let (document, revision) = (DocumentNumber(2), Revision(9));
-        let ready = Outcome::DocumentReady { document, created: true, revision };
-        assert_eq!(&encode(&ready).unwrap()[..], [7, 2, 1, 9]);
-        for (outcome, kind) in [
-            (Outcome::Pushed { revision }, 8),
-            (Outcome::DocumentRenamed { revision }, 9),
-            (Outcome::DocumentDeleted { revision }, 10),
-            (Outcome::Posted { revision }, 11),
-            (Outcome::QueueConfigured { revision }, 13),
-            (Outcome::VersionCreated { revision }, 17),
-            (Outcome::VersionDeleted { revision }, 18),
-            (Outcome::QueueDeleted { revision }, 19),
-        ] {
-            assert_eq!(&encode(&outcome).unwrap()[..], [kind, 9]);
-        }
-        assert_eq!(&encode(&Outcome::Refused(Refusal::NeedSync)).unwrap()[..], [6, 15]);
-    }
-
-    #[test]
-    fn encoding_an_outcome_with_item_bodies_fails() {
-        assert!(encode(&Outcome::Leased { deliveries: Vec::new(), revision: Revision(1) }).is_err());
-    }
-}
+mod tests;

@@ -3,7 +3,7 @@
 use conclave_types::{RoomName, RoomUid, Slot};
 
 use crate::state::State;
-use crate::{Outcome, Refusal, TableError};
+use crate::{CommitPart, Outcome, Refusal, TableError};
 
 /// Defines how an operation changes the shard's state. Each operation has its own file, and is listed in
 /// [`crate::operation`].
@@ -28,7 +28,7 @@ pub(crate) enum Target<'a> {
     /// A room that is being created, identified by its hash slot and name.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// A queue, document or key-value entry of a room, identified by its name.
+    /// A queue, document or key-value entry of a room, identified by its name. A commit is identified by its hash.
     Child(RoomUid, &'a [u8]),
 }
 
@@ -37,8 +37,20 @@ pub(crate) enum Target<'a> {
 pub(crate) enum ApplyError {
     /// The command is refused, and the refusal becomes its outcome.
     Refused(Refusal),
+    /// A condition or write of a commit is refused, which refuses the whole commit.
+    PartRefused(CommitPart, Refusal),
     /// A storage error, which stops the replica.
     Table(TableError),
+}
+
+impl ApplyError {
+    /// Attributes a refusal to one condition or write of a commit.
+    pub fn in_part(self, part: CommitPart) -> ApplyError {
+        match self {
+            ApplyError::Refused(refusal) => ApplyError::PartRefused(part, refusal),
+            other => other,
+        }
+    }
 }
 
 impl From<Refusal> for ApplyError {

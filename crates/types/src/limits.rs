@@ -144,6 +144,19 @@ pub const DEFAULT_PRESENCE_LEASE_MS: u64 = 30_000;
 pub const PRESENCE_LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 5_000..=5 * 60 * 1_000;
 /// Maximum number of subscriptions in one session.
 pub const MAX_SUBSCRIPTIONS: usize = 1_000;
+/// Maximum number of writes, and of conditions, in one commit.
+pub const MAX_COMMIT_WRITES: usize = 128;
+pub const MAX_COMMIT_CONDITIONS: usize = 128;
+/// Maximum encoded size of a commit request. A subscriber gets all events of a commit in one message.
+pub const MAX_COMMIT_BYTES: usize = 512 << 10;
+/// Maximum number of records that a commit touches. Each condition, each sent item, each acknowledged or nacked delivery
+/// and each other write counts as one record. No other command of the shard runs while a commit is applied.
+pub const MAX_COMMIT_RECORDS: usize = 1_024;
+/// Maximum number of deliveries that one commit nacks. A nack can dead-letter an item, which copies the item's body.
+pub const MAX_COMMIT_NACKS: usize = MAX_BATCH_ITEMS;
+/// Number of recent commits whose first and last revision a room keeps. Subscribers that catch up get each of these
+/// commits in one batch.
+pub const MAX_STORED_COMMITS: u64 = DEFAULT_MAX_MESSAGES;
 /// Maximum size of one value in a room's key-value state.
 pub const MAX_ENTRY_BYTES: usize = 256 << 10;
 /// Allowed range for the time to live of an entry in a room's key-value state.

@@ -10,7 +10,7 @@ use conclave_types::limits::MAX_AWARENESS_BYTES;
 use super::context::Context;
 use super::handler::{Admission, Admitted, Handler, Opening, StreamHandler, read, write};
 use super::target::{Room, Target};
-use crate::documents::{self, ChangeRequest, Prepared, edits, versions};
+use crate::documents::{self, ChangeRequest, Prepared, PushRequest, edits, versions};
 use crate::events::feed::Subject;
 use crate::faults::Fault;
 use crate::scope;
@@ -37,11 +37,11 @@ impl Handler for v1::PushUpdateRequest {
                 None => documents::is_retried_push(&ctx.shard, &ctx.claims, &self.request_id, ctx.room, &path)?,
             };
         let create = if is_repeated { Some(true) } else { self.create };
-        let author = ctx.claims.participant.clone();
+        let request =
+            PushRequest { room: ctx.room, path, create, author: ctx.claims.participant.clone(), update: self.update };
         // The leader checks a large update on the worker pool. Wait here for that check, because the session's next
         // update may depend on this update.
-        let (operation, pushing) =
-            ctx.leading.documents.admit(&ctx.shard, ctx.room, path, create, author, self.update).await?;
+        let (operation, pushing) = ctx.leading.documents.admit(&ctx.shard, request).await?;
         write(operation, |_, outcome| {
             pushing.settled(&outcome);
             match outcome {

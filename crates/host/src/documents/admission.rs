@@ -29,54 +29,77 @@ use crate::shard::{Shard, broken};
 /// slowest update of 16 KiB takes 1 ms.
 const INLINE_BYTES: usize = 2 << 10;
 
+/// An update that a client asks the leader to add to a document.
+pub struct PushRequest {
+    pub room: RoomUid,
+    pub path: DocumentPath,
+    /// Controls whether a missing document is created. If `None`, a missing document is created, with one exception. An
+    /// update is refused if it is a copy of a document that was deleted or renamed away from this path.
+    pub create: Option<bool>,
+    pub author: ParticipantName,
+    pub update: Bytes,
+}
+
 impl Documents {
     /// Validates an update and records it as in flight (proposed but not yet applied). For a small update that the
     /// document can accept, the future completes without yielding.
-    ///
-    /// `create` controls whether a missing document is created. If `create` is `None`, a missing document is created,
-    /// with one exception. An update is refused if it is a copy of a document that was deleted or renamed away from
-    /// this path.
-    pub async fn admit(
-        &self,
-        shard: &Shard,
-        room: RoomUid,
-        path: DocumentPath,
-        create: Option<bool>,
-        author: ParticipantName,
-        update: Bytes,
-    ) -> Result<(Operation, InFlightUpdate), Fault> {
-        let clocks = check(shard, &update).await?;
-        let bytes = update.len() as u64;
-        let admitted = self.at(room, &path);
-        let stored = StoredDocumentAtPath { shard, room, path: &path };
-        if create.is_none() && stored.would_recreate_document(&clocks).map_err(broken)? {
-            shard.read_barrier().await?;
-            if stored.would_recreate_document(&clocks).map_err(broken)? {
-                return Err(Fault::copy_of_deleted_document(path.as_str()));
-            }
+    pub async fn admit(&self, shard: &Shard, request: PushRequest) -> Result<(Operation, InFlightUpdate), Fault> {
+        let push = validate(shard, request).await?;
+        let admitted = self.at(push.room, &push.path);
+        let in_flight = record_if_clocks_fit(shard, admitted, &push).await?.ok_or_else(Fault::need_sync)?;
+        Ok((push.into(), in_flight))
+    }
+}
+
+/// Validates the encoding of an update, and refuses a copy of a deleted document.
+pub(super) async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fault> {
+    let PushRequest { room, path, create, author, update } = request;
+    let clocks = check(shard, &update).await?;
+    let stored = StoredDocumentAtPath { shard, room, path: &path };
+    if create.is_none() && stored.would_recreate_document(&clocks).map_err(broken)? {
+        shard.read_barrier().await?;
+        if stored.would_recreate_document(&clocks).map_err(broken)? {
+            return Err(Fault::copy_of_deleted_document(path.as_str()));
         }
-        let create = create.unwrap_or(true);
-        let mut verdict = admitted.lock().check_update(&clocks, bytes, &stored).map_err(broken)?;
-        if verdict != Verdict::Propose {
-            shard.read_barrier().await?;
-            verdict = reload_state_vector_and_recheck_update(&admitted, &clocks, bytes, &stored).map_err(broken)?;
+    }
+    Ok(PushUpdate { room, path, create: create.unwrap_or(true), author, clocks, update })
+}
+
+/// Records an update as in flight in `admitted`. Returns `None`, and records nothing, if the update depends on content
+/// that is missing. Fails if the document would become too large.
+pub(super) async fn record_if_clocks_fit(
+    shard: &Shard,
+    admitted: Arc<Mutex<Admitted>>,
+    push: &PushUpdate,
+) -> Result<Option<InFlightUpdate>, Fault> {
+    let (stored, bytes) = (StoredDocumentAtPath { shard, room: push.room, path: &push.path }, push.update.len() as u64);
+    let mut verdict = admitted.lock().check_update(&push.clocks, bytes, &stored).map_err(broken)?;
+    if verdict != Verdict::Propose {
+        shard.read_barrier().await?;
+        verdict = reload_state_vector_and_recheck_update(&admitted, &push.clocks, bytes, &stored).map_err(broken)?;
+    }
+    match verdict {
+        Verdict::Propose => Ok(Some(InFlightUpdate { admitted, bytes, applied: false })),
+        _ if !push.create && stored.document().map_err(broken)?.is_none() => {
+            Err(Fault::document_not_found(push.path.as_str()))
         }
-        match verdict {
-            Verdict::Propose => {}
-            _ if !create && stored.document().map_err(broken)?.is_none() => {
-                return Err(Fault::document_not_found(path.as_str()));
+        Verdict::Gap => Ok(None),
+        Verdict::TooLarge { bytes } => {
+            // Request a document compaction, which frees the space of deleted content.
+            if let Some(document) = stored.document().map_err(broken)? {
+                shard.marks().request_compaction_check((push.room, document));
             }
-            Verdict::Gap => return Err(Fault::need_sync()),
-            Verdict::TooLarge { bytes } => {
-                // Request a document compaction, which frees the space of deleted content.
-                if let Some(document) = stored.document().map_err(broken)? {
-                    shard.marks().request_compaction_check((room, document));
-                }
-                return Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes));
-            }
+            Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes))
         }
-        let pushing = InFlightUpdate { admitted, bytes, applied: false };
-        Ok((Operation::PushUpdate(PushUpdate { room, path, create, author, clocks, update }), pushing))
+    }
+}
+
+/// Refuses an update that would make the stored document too large. Ignores the updates in flight, and records nothing.
+pub(super) async fn check_stored_size(shard: &Shard, push: &PushUpdate) -> Result<(), Fault> {
+    let stored = StoredDocumentAtPath { shard, room: push.room, path: &push.path };
+    match Admitted::default().check_update(&push.clocks, push.update.len() as u64, &stored).map_err(broken)? {
+        Verdict::TooLarge { .. } => record_if_clocks_fit(shard, Arc::default(), push).await.map(drop),
+        Verdict::Propose | Verdict::Gap => Ok(()),
     }
 }
 
@@ -169,6 +192,10 @@ impl InFlightUpdate {
     /// Records the update's outcome.
     pub fn settled(mut self, outcome: &Outcome) {
         self.applied = matches!(outcome, Outcome::Pushed { .. });
+    }
+
+    pub(super) fn record_as_applied(mut self) {
+        self.applied = true;
     }
 }
 

@@ -189,6 +189,7 @@ fn published(
 ) -> PublishedEvent {
     let awareness = v1::DocumentAwareness { document: path.to_string(), source: source.number, payload };
     let event = v1::Event {
+        commit_revision: 0,
         revision: 0,
         time: Some(timestamp(now)),
         participant: participant.to_string(),
@@ -196,6 +197,7 @@ fn published(
     };
     PublishedEvent {
         revision: Revision(0),
+        commit_revision: Revision(0),
         origin: session,
         audience: Audience::All,
         about: EventSubject::Document(path.clone()),

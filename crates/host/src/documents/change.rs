@@ -20,7 +20,7 @@ use conclave_types::limits::MAX_UPDATE_BYTES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, RoomUid, YjsClient};
 use tokio::sync::OwnedMutexGuard;
 
-use super::admission::InFlightUpdate;
+use super::admission::{InFlightUpdate, PushRequest};
 use super::join::{DocumentReader, unreadable};
 use super::lookup::{find, open};
 use super::paths::{LeaderYjsClientId, Writer};
@@ -83,7 +83,8 @@ pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: Change
     let Some(update) = update else { return Ok(Prepared::Same(found.revision.0)) };
     // The document exists at this point, so pass `create = false`. If the document is deleted before the update is
     // applied, the update must not recreate it.
-    let (operation, pushing) = leading.documents.admit(shard, room, path, Some(false), author, update).await?;
+    let (operation, pushing) =
+        leading.documents.admit(shard, PushRequest { room, path, create: Some(false), author, update }).await?;
     Ok(Prepared::Propose(Box::new(PendingChange { operation, pushing: Some(pushing), writer })))
 }
 

@@ -24,6 +24,7 @@ use conclave_room_wire::refusal::refused;
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, UPDATE_PART_BYTES};
 use conclave_types::{DocumentPath, Revision, RoomUid, Timestamp, YjsClient};
 
+use super::PushRequest;
 use super::change::client;
 use super::join::{DocumentReader, unreadable};
 use super::lookup::find;
@@ -175,7 +176,8 @@ impl RestoreContext<'_> {
 
     async fn push(&self, update: Bytes, origin: Origin) -> Result<Revision, Fault> {
         let (path, author) = (self.path.clone(), self.claims.participant.clone());
-        let admitted = self.leading.documents.admit(self.shard, self.room, path, Some(false), author, update).await;
+        let request = PushRequest { room: self.room, path, create: Some(false), author, update };
+        let admitted = self.leading.documents.admit(self.shard, request).await;
         let (operation, pushing) = admitted?;
         let outcome = self.propose(operation, origin).await?;
         pushing.settled(&outcome);

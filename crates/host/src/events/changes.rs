@@ -78,11 +78,12 @@ fn published(change: &Change) -> impl Iterator<Item = Arc<PublishedEvent>> {
     encoded(change).into_iter().map(move |event| {
         Arc::new(PublishedEvent {
             revision: change.revision,
+            commit_revision: change.commit_revision,
             origin: change.session,
             audience: Audience::All,
             about: about.clone(),
             ends_channel: matches!(change.kind, ChangeKind::DocumentDeleted { .. }),
-            event,
+            event: event.with_commit_revision(change.commit_revision.0),
         })
     })
 }
@@ -152,6 +153,7 @@ pub fn small(
         ChangeKind::MessagePosted { .. } | ChangeKind::DocumentUpdated { .. } => return None,
     };
     Some(EncodedEvent::of(&v1::Event {
+        commit_revision: 0,
         revision: revision.0,
         time: time.map(timestamp),
         participant: participant.map(ParticipantName::to_string).unwrap_or_default(),
@@ -190,6 +192,7 @@ pub mod tests {
         Effect::Changed(Change {
             room,
             revision: Revision(1),
+            commit_revision: Revision(0),
             time,
             participant: None,
             session: None,

@@ -48,6 +48,7 @@ pub fn send(
     let event = EncodedEvent::message(0, time, claims.participant.as_str(), &message, lane, &to);
     let published = PublishedEvent {
         revision: Revision(0),
+        commit_revision: Revision(0),
         origin: from,
         audience,
         about: EventSubject::Ephemeral,

@@ -7,7 +7,8 @@
 //! blocks another.
 //!
 //! Whenever the subscriber's stream has capacity, it pulls one element (a batch of events or a marker) from the feed. A
-//! pull never waits. A pull returns at most 64 KiB of events, or one larger event, and needs a few reads per event.
+//! pull never waits. A pull returns about 64 KiB of events, and needs a few reads per event. It returns more if one
+//! event is larger, or to include all events of a commit.
 //! Slow work, such as reading a large document, runs in a background task that wakes the stream when it is done.
 //!
 //! A live event is encoded once for all subscribers. Each subscriber adds one pointer and one copy into its outgoing

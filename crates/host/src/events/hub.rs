@@ -67,6 +67,8 @@ pub enum EventSubject {
 pub struct PublishedEvent {
     /// The event's revision; zero if it is not part of the room's history.
     pub revision: Revision,
+    /// Last revision of the commit that caused the event, if that commit took several revisions; otherwise zero.
+    pub commit_revision: Revision,
     /// The session that caused the event; that session does not receive it.
     pub origin: Option<SessionId>,
     pub audience: Audience,
@@ -107,6 +109,12 @@ pub enum Listener {
 }
 
 impl PublishedEvent {
+    /// Returns the revision up to which a listener has all events once it has taken this one. A listener takes the
+    /// events of a commit together.
+    pub fn cursor(&self) -> Revision {
+        self.revision.max(self.commit_revision)
+    }
+
     /// True if the event exists only in memory. A listener that misses the event cannot read it from storage.
     fn is_memory_only(&self) -> bool {
         self.revision == Revision(0)
@@ -301,7 +309,8 @@ impl ListenerHandle {
     }
 
     /// Appends to `taken` the new events that this listener may see and that `wanted` accepts. Stops at `max_bytes`,
-    /// with two exceptions: the first event is always taken, and the events of one revision are always taken together.
+    /// with two exceptions: the first event is always taken, and the events of one revision or one commit are always
+    /// taken together.
     pub fn take(
         &mut self,
         max_bytes: usize,
@@ -329,13 +338,13 @@ impl ListenerHandle {
         }
         let (mut bytes, mut last) = (0, Revision(0));
         for event in ring.events.iter().skip((at - ring.first) as usize) {
-            let goes_on = event.revision == last && last != Revision(0);
+            let goes_on = !event.is_memory_only() && event.revision <= last;
             if bytes > 0 && bytes + event.event.len() > max_bytes && !goes_on {
                 self.member.pending.store(true, Ordering::Release);
                 break;
             }
             at += 1;
-            last = event.revision;
+            last = event.cursor();
             if event.ends_channel && matches!(self.channel, Channel::Document(_)) {
                 self.over = true;
                 self.member.pending.store(true, Ordering::Release);

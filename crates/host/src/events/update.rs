@@ -48,6 +48,7 @@ impl Update {
             more: to < self.bytes.len(),
         };
         EncodedEvent::of(&v1::Event {
+            commit_revision: 0,
             revision: self.revision.0,
             time: Some(time::timestamp(self.time)),
             participant: self.participant.as_ref().map(ParticipantName::to_string).unwrap_or_default(),

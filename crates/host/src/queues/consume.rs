@@ -373,6 +373,7 @@ impl Consumer {
             let delivery = items::delivery(delivered, now).map_err(|reason| faults::unreadable(&reason))?;
             trace::delivered(&delivery.headers);
             batch.push(&EncodedEvent::of(&v1::Event {
+                commit_revision: 0,
                 revision: revision.0,
                 time: Some(time),
                 participant: delivery.sender.clone(),

@@ -23,7 +23,7 @@ pub struct Tally {
 
 /// The kind of queue operation that a command performs. Applying a command consumes it, so the state machine notes the
 /// kind first, to count the command's outcome afterwards.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub enum QueueOperationKind {
     Send {
         items: usize,
@@ -33,6 +33,8 @@ pub enum QueueOperationKind {
     Ack,
     Nack,
     Reject,
+    /// The kind of each write of a commit.
+    Commit(Vec<QueueOperationKind>),
     /// An operation that is not counted.
     Other,
 }
@@ -49,6 +51,7 @@ impl QueueOperationKind {
             Operation::AckDeliveries(_) => QueueOperationKind::Ack,
             Operation::NackDeliveries(NackDeliveries { reject: false, .. }) => QueueOperationKind::Nack,
             Operation::NackDeliveries(NackDeliveries { reject: true, .. }) => QueueOperationKind::Reject,
+            Operation::Commit(commit) => QueueOperationKind::Commit(commit.writes.iter().map(Self::of).collect()),
             _ => QueueOperationKind::Other,
         }
     }
@@ -71,6 +74,9 @@ impl Tally {
             (QueueOperationKind::Ack, Outcome::Settled { results, .. }) => self.acked += done(results),
             (QueueOperationKind::Nack, Outcome::Settled { results, .. }) => self.nacked += done(results),
             (QueueOperationKind::Reject, Outcome::Settled { results, .. }) => self.rejected += done(results),
+            (QueueOperationKind::Commit(writes), Outcome::Committed(committed)) => {
+                writes.into_iter().zip(&committed.results).for_each(|(write, result)| self.count(write, result));
+            }
             _ => {}
         }
     }

@@ -123,9 +123,11 @@ impl StateMachine for ShardMachine {
             let (stamp, mut commands) = decode_batch(entry.payload.clone())
                 .map_err(|error| StateMachineError::Entry { index: entry.index, reason: error.to_string() })?;
             if planted(Bug::IgnoreFence) {
-                commands.iter_mut().try_for_each(|command| unfence(self.group, &tables, command)).map_err(stopped)?;
+                commands
+                    .iter_mut()
+                    .try_for_each(|command| unfence(self.group, &tables, &mut command.operation))
+                    .map_err(stopped)?;
             }
-            self.actions.clear();
             if is_counted {
                 let actions =
                     |command: &Command| repeat_n(QueueOperationKind::of(&command.operation), command.outcomes());
@@ -133,7 +135,7 @@ impl StateMachine for ShardMachine {
             }
             let applied = if entry.awaited { batch.apply(stamp, commands) } else { batch.follow(stamp, commands) };
             let Applied { outcomes, effects, endings, .. } = applied.map_err(stopped)?;
-            self.actions.iter().zip(&outcomes).for_each(|(action, outcome)| self.tally.count(*action, outcome));
+            self.actions.drain(..).zip(&outcomes).for_each(|(action, outcome)| self.tally.count(action, outcome));
             if is_counted {
                 self.tally.count_expiries_and_dead_letters(endings);
             }
@@ -180,8 +182,11 @@ impl StateMachine for ShardMachine {
 
 /// Implements a bug that tests inject on purpose: an ack for an earlier delivery attempt of an item is accepted as an
 /// ack for the current attempt.
-fn unfence(group: GroupId, tables: &impl TableReads, command: &mut Command) -> Result<(), TableError> {
-    let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = &mut command.operation else {
+fn unfence(group: GroupId, tables: &impl TableReads, operation: &mut Operation) -> Result<(), TableError> {
+    if let Operation::Commit(commit) = operation {
+        return commit.writes.iter_mut().try_for_each(|write| unfence(group, tables, write));
+    }
+    let Operation::AckDeliveries(AckDeliveries { room, queue, deliveries }) = operation else {
         return Ok(());
     };
     for delivery in deliveries {

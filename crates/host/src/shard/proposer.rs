@@ -32,7 +32,8 @@ use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
 /// Maximum number of commands of one shard that are queued or in flight. A command that combines several sends counts
-/// once per send. The value equals two log entries of maximum size; a longer queue would only add latency.
+/// once per send, and a commit counts once per write. The value equals two log entries of maximum size; a longer queue
+/// would only add latency.
 ///
 /// At the limit, the host rejects unary calls and stops reading frames from sessions. Waiting sessions get free
 /// capacity first come, first served, so a session with many frames cannot starve a session with one frame.
@@ -66,7 +67,7 @@ impl From<ProposalFailure> for Fault {
 struct Proposal {
     commands: Vec<Command>,
     /// Number of outcomes that the commands will produce: one per command, or one per send for a command that combines
-    /// several sends. The limits of the proposal queue and of a log entry count outcomes.
+    /// several sends.
     outcomes: usize,
     /// Semaphore permits that count these commands against [`MAX_QUEUED_COMMANDS`] until they are answered.
     room: OwnedSemaphorePermit,
@@ -108,10 +109,9 @@ impl Proposer {
     /// Queues commands that must go into the same log entry. Waits while the proposal queue is full. Cancel-safe: if
     /// the future is dropped, no command is queued. `passage` holds the tracing state of the commands that are traced.
     pub async fn queue(&self, commands: Vec<Command>, passage: Passage) -> Result<Outcomes, ProposalFailure> {
-        let outcomes = commands.iter().map(Command::outcomes).sum();
-        let places = MAX_QUEUED_COMMANDS.min(outcomes) as u32;
+        let places = MAX_QUEUED_COMMANDS.min(count_writes(&commands)) as u32;
         let room = self.room.clone().acquire_many_owned(places).await.map_err(|_| ProposalFailure::NotLeader)?;
-        self.send(commands, outcomes, room, passage)
+        self.send(commands, room, passage)
     }
 
     /// Queues a client's command and waits for its outcome. Delays the command while RocksDB is behind with flushes and
@@ -119,13 +119,11 @@ impl Proposer {
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposalFailure> {
         let admitted = self.write_throttle.admit(estimated_command_bytes(std::slice::from_ref(&command))).await;
         admitted.map_err(|Overloaded { retry_after }| ProposalFailure::Overloaded { retry_after })?;
-        let room = self.room.clone().try_acquire_owned().map_err(|error| match error {
+        let room = self.room.clone().try_acquire_many_owned(command.writes() as u32).map_err(|error| match error {
             TryAcquireError::NoPermits => ProposalFailure::Overloaded { retry_after: OVERLOADED_RETRY },
             TryAcquireError::Closed => ProposalFailure::NotLeader,
         })?;
-        let outcomes = command.outcomes();
-        let mut outcomes =
-            wait_for_outcomes(self.send(vec![command], outcomes, room, Passage::for_current_span())?).await?;
+        let mut outcomes = wait_for_outcomes(self.send(vec![command], room, Passage::for_current_span())?).await?;
         outcomes.pop().ok_or(ProposalFailure::Unknown)
     }
 
@@ -145,11 +143,11 @@ impl Proposer {
     fn send(
         &self,
         commands: Vec<Command>,
-        outcomes: usize,
         room: OwnedSemaphorePermit,
         passage: Passage,
     ) -> Result<Outcomes, ProposalFailure> {
         let (answer, answered) = oneshot::channel();
+        let outcomes = commands.iter().map(Command::outcomes).sum();
         let proposal = Proposal { commands, outcomes, room, answer, passage };
         self.queue.send(proposal).map_err(|_| ProposalFailure::NotLeader)?;
         Ok(answered)
@@ -268,7 +266,7 @@ impl Gathered {
     }
 
     fn add(&mut self, proposal: Proposal) {
-        let commands = self.commands + proposal.outcomes;
+        let commands = self.commands + count_writes(&proposal.commands);
         let bytes = self.bytes + estimated_command_bytes(&proposal.commands);
         if !self.is_empty() && (commands > MAX_BATCH_COMMANDS || bytes > MAX_BATCH_BYTES) {
             self.next = Some(proposal);
@@ -393,6 +391,10 @@ fn answer(waiting: Vec<Waiting>, outcomes: Vec<Outcome>) {
     }
 }
 
+fn count_writes(commands: &[Command]) -> usize {
+    commands.iter().map(Command::writes).sum()
+}
+
 /// Estimates the encoded size of commands: their payloads plus a fixed overhead each.
 fn estimated_command_bytes(commands: &[Command]) -> usize {
     const REST: usize = 128;
@@ -401,7 +403,7 @@ fn estimated_command_bytes(commands: &[Command]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use conclave_room::operation::AckDeliveries;
+    use conclave_room::operation::{AckDeliveries, Commit};
     use conclave_room::{Advance, Origin};
     use conclave_types::{RoomNumber, RoomUid, Slot};
 
@@ -458,6 +460,19 @@ mod tests {
         assert!(may_wait(vec![acks(1), acks(2)]));
         assert!(!may_wait(vec![acks(1), proposal(1)]));
         assert!(!may_wait(vec![acks(SECOND_ENTRY_COMMANDS)]));
+    }
+
+    #[test]
+    fn commit_counts_as_its_writes() {
+        let mut commit = proposal(1);
+        let (room, writes) =
+            (RoomUid { slot: Slot(1), number: RoomNumber(1) }, vec![commit.commands[0].operation.clone(); 128]);
+        commit.commands[0].operation =
+            Commit { room, digest: Default::default(), conditions: Vec::new(), writes }.into();
+        let mut gathered = Gathered::default();
+        gathered.add(proposal(MAX_BATCH_COMMANDS - 127));
+        gathered.add(commit);
+        assert_eq!(sizes(&gathered.take()), [MAX_BATCH_COMMANDS - 127], "the commit waits for the next entry");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use conclave_room::{Advance, Command, Entry, Origin};
 use conclave_room_wire::entries;
 use conclave_types::{EntryKey, KeyPrefix, KeySelector, Revision, RoomName, RoomUid};
 
+use crate::events::commits::CommitLookup;
 use crate::faults::{self, Fault};
 use crate::fields;
 use crate::shard::leadership::LeaderState;
@@ -217,15 +218,15 @@ pub async fn list_changes(
         return Err(Fault::revision_too_old(field, kept_after.0));
     }
     // Keep reading until a change of a selected key is found, so that only the last page of the listing can be empty.
-    let (mut changes, mut read_to) = (Vec::new(), after.max(kept_after));
-    while changes.is_empty() && read_to < view.revision {
-        let page = view.changes(read_to, |key| selector.matches(key), ReadLimits { count, bytes: PAGE_BYTES });
-        let page = page.map_err(broken)?;
-        (changes, read_to) = (page.changes, page.read_to);
+    let (mut events, mut read_to) = (Vec::new(), after.max(kept_after));
+    let mut commits = CommitLookup::new(at.shard, &tables, at.room);
+    while events.is_empty() && read_to < view.revision {
+        (events, read_to) =
+            commits.entry_changes(&view, &selector, read_to, ReadLimits { count, bytes: PAGE_BYTES })?;
         tokio::task::yield_now().await;
     }
     Ok(v1::ListEntryChangesResponse {
-        events: changes.into_iter().map(entries::event).collect(),
+        events,
         next_page_token: if read_to < view.revision { read_to.to_string() } else { String::new() },
         revision: view.revision.0,
         kept_after_revision: kept_after.0,

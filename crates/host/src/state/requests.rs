@@ -65,13 +65,25 @@ pub async fn condition(
         Kind::Revision(0) | Kind::Absent(true) => EntryCondition::Absent,
         Kind::Absent(false) => EntryCondition::Present,
         Kind::Revision(revision) => EntryCondition::Revision(Revision(revision)),
-        Kind::Unchanged(v1::UnchangedPrefix { prefix, since_revision }) => {
-            let prefix: KeyPrefix = prefix.parse().map_err(|error| NameError { field: PREFIX_FIELD, ..error })?;
-            scope::check_may_read_prefix(claims, &prefix, PREFIX_FIELD)?;
-            let since = reads::latest_revision_with_prefix_unchanged(at, &prefix, Revision(since_revision)).await?;
+        Kind::Unchanged(unchanged) => {
+            let (prefix, since) = unchanged_prefix(at, claims, unchanged, PREFIX_FIELD).await?;
             EntryCondition::Unchanged { prefix, since }
         }
     }))
+}
+
+/// Validates and authorizes the condition that nothing under a prefix has changed. Returns the prefix and the revision
+/// after which the state machine must look for changes. Errors name the prefix as `field`.
+pub async fn unchanged_prefix(
+    at: RoomOnLeader<'_>,
+    claims: &Claims,
+    v1::UnchangedPrefix { prefix, since_revision }: v1::UnchangedPrefix,
+    field: &'static str,
+) -> Result<(KeyPrefix, Revision), Fault> {
+    let prefix: KeyPrefix = prefix.parse().map_err(|error| NameError { field, ..error })?;
+    scope::check_may_read_prefix(claims, &prefix, field)?;
+    let since = reads::latest_revision_with_prefix_unchanged(at, &prefix, Revision(since_revision)).await?;
+    Ok((prefix, since))
 }
 
 pub fn update_limits(room: RoomUid, limits: Option<v1::StateLimits>) -> Result<UpdateStateLimits, Fault> {

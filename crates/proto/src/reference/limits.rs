@@ -76,7 +76,7 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 9] {
+fn groups() -> [(&'static str, Vec<Limit>); 10] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
@@ -85,6 +85,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 9] {
         ("Items", items()),
         ("Documents", documents()),
         ("State", state()),
+        ("Commits", commits()),
         ("Messages and participants", message_and_participant_limits()),
         ("The cluster", cluster()),
     ]
@@ -309,6 +310,18 @@ fn state() -> Vec<Limit> {
             .default(bytes(DEFAULT_MAX_CHANGE_BYTES))
             .then(oldest_are_deleted)
             .reported_in("DescribeStateResponse.limits.max_change_bytes"),
+    ]
+}
+
+fn commits() -> Vec<Limit> {
+    vec![
+        limit("writes of a commit", "MAX_COMMIT_WRITES", to(count(MAX_COMMIT_WRITES as u64))),
+        limit("conditions of a commit", "MAX_COMMIT_CONDITIONS", to(count(MAX_COMMIT_CONDITIONS as u64))),
+        limit("one commit", "MAX_COMMIT_BYTES", to(bytes(MAX_COMMIT_BYTES as u64))),
+        limit("records that a commit touches", "MAX_COMMIT_RECORDS", to(count(MAX_COMMIT_RECORDS as u64))),
+        limit("deliveries that a commit nacks", "MAX_COMMIT_NACKS", to(count(MAX_COMMIT_NACKS as u64))),
+        limit("recent commits that are replayed whole", "MAX_STORED_COMMITS", to(count(MAX_STORED_COMMITS)))
+            .then("events of older commits may be split across batches"),
     ]
 }
 

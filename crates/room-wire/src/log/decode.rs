@@ -4,6 +4,7 @@
 //! version would make replicas diverge.
 
 mod again;
+mod commit;
 mod documents;
 mod origins;
 mod queues;
@@ -112,6 +113,7 @@ impl Decoder<'_> {
             29 => self.send_again(body),
             30 => self.push_again(body),
             34 => self.send_run(body),
+            commit::FIELD => self.commit(body),
             _ => rare::decode(kind, body),
         }
     }

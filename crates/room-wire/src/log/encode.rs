@@ -1,6 +1,7 @@
 //! Encodes a batch in one pass, directly from the state machine's types. Each payload is copied once, into the entry.
 
 mod again;
+mod commit;
 mod queues;
 
 use std::collections::BTreeMap;
@@ -177,6 +178,7 @@ fn operation(out: &mut Vec<u8>, operation: &Operation) {
             bytes(out, 3, sender.as_bytes());
             bytes(out, 4, message);
         }),
+        Operation::Commit(commit) => nested(out, 40, expected, |out| commit::fields(out, commit)),
         Operation::Advance(Advance { limit }) => nested(out, 17, 0, |out| uint(out, 1, u64::from(*limit))),
         rare::any_operation!() => rare::encode(out, operation),
     }

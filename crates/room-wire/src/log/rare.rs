@@ -71,7 +71,7 @@ rare_operations! {
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.
-fn decode_rejecting_unknown_fields<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
+pub(super) fn decode_rejecting_unknown_fields<M: Message + Default>(name: &'static str, body: &[u8]) -> Decoded<M> {
     let message = M::decode(body).map_err(|_| Malformed("an operation is not the message of its field"))?;
     if message.encoded_len() == body.len() {
         return Ok(message);

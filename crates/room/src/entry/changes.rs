@@ -120,7 +120,15 @@ pub(super) fn record(
     let kind = ChangeKind::EntryChanged { key, change };
     // Watchers are not notified of changes that name their own session. Leave `session` empty, so that the writer's own
     // watches also receive this change, in order with other writers' changes.
-    state.emit(Effect::Changed(Change { room, revision, time, participant, session: None, kind }));
+    state.emit(Effect::Changed(Change {
+        room,
+        revision,
+        commit_revision: Revision(0),
+        time,
+        participant,
+        session: None,
+        kind,
+    }));
     Ok(())
 }
 

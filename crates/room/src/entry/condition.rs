@@ -44,7 +44,7 @@ impl EntryCondition {
     }
 }
 
-fn check_prefix_unchanged_since(
+pub(crate) fn check_prefix_unchanged_since(
     state: &mut State<'_>,
     room: RoomUid,
     prefix: &KeyPrefix,

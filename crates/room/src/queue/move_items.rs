@@ -133,7 +133,7 @@ fn redrive_dead_letters(state: &mut State<'_>, source: &mut Queue, most: usize) 
         let target = match open_destination_queue(state, source.room, &origin) {
             Ok(target) if target.has_space_for(1, size as u64) => Ok(target),
             Ok(_) => Err(Refusal::QueueFull),
-            Err(ApplyError::Refused(refusal)) => Err(refusal),
+            Err(ApplyError::Refused(refusal) | ApplyError::PartRefused(_, refusal)) => Err(refusal),
             Err(ApplyError::Table(error)) => return Err(error),
         };
         match target {

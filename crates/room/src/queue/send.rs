@@ -13,7 +13,7 @@ use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
 /// Maximum number of items that one command may drop to make space in a full queue.
-pub(super) const MAX_DROPS: usize = 1_024;
+pub(crate) const MAX_DROPS: usize = 1_024;
 
 /// Appends items to a queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +39,17 @@ impl Apply for SendItems {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        self.apply_with_drop_budget(state, &mut Budget::new(MAX_DROPS))
+    }
+}
+
+impl SendItems {
+    /// Applies the send. `drops` limits how many old items the send may drop to make space in a full queue.
+    pub(crate) fn apply_with_drop_budget(
+        self,
+        state: &mut State<'_>,
+        drops: &mut Budget,
+    ) -> Result<Outcome, ApplyError> {
         state.attribute_command_to(&self.sender);
         let mut queue = Queue::find_queue_or_create_if(state, self.room, &self.queue, self.create)?;
         if queue.header.settings.state == QueueState::Closed {
@@ -59,7 +70,7 @@ impl Apply for SendItems {
             count += 1;
             bytes += item.len() as u64;
         }
-        if !queue.drop_items_to_make_space(state, count, bytes, &mut Budget::new(MAX_DROPS))? {
+        if !queue.drop_items_to_make_space(state, count, bytes, drops)? {
             return Err(Refusal::QueueFull.into());
         }
 

@@ -22,3 +22,12 @@ pub fn stored_outcome_of_push(
         path,
     )
 }
+
+/// True if a request with this id was applied, and its outcome is still stored for retries.
+pub fn has_stored_outcome(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    (project, participant, request_id): (&ProjectId, &ParticipantName, &[u8]),
+) -> Result<bool, TableError> {
+    request::is_stored(reads, &Keys::new(group), &Keys::request_id(project, participant, request_id))
+}

@@ -34,7 +34,7 @@ impl CurrentEntryOutcomes {
     /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
-        let outcome = self.encoded.short(|writer| stored_outcome::write(outcome, writer))?;
+        let outcome = self.encoded.with_length(|writer| stored_outcome::write(outcome, writer))?;
         self.outcomes.push((sequence, outcome));
         Ok(())
     }

@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use conclave_types::{ParticipantName, QueueName, RoomUid, SessionId};
+use conclave_types::{ParticipantName, QueueName, Revision, RoomUid, SessionId};
 
 use crate::keys::QueueNumber;
-use crate::{Effect, Origin};
+use crate::{CommitSpan, Effect, Origin};
 
 /// Participant and session that watchers see as the author of a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -48,6 +48,8 @@ pub(super) struct Effects {
     queues_woken: BTreeSet<(RoomUid, QueueName)>,
     consumers_freed: BTreeSet<(RoomUid, QueueName, String)>,
     queues_changed: BTreeMap<QueueId, Actor>,
+    /// First revision of each commit in the log entry, by the commit's room and last revision.
+    commits: BTreeMap<(RoomUid, Revision), Revision>,
     of_command: Vec<Effect>,
     changed_by_command: Vec<QueueId>,
 }
@@ -59,6 +61,10 @@ impl Effects {
 
     pub fn queue_changed(&mut self, room: RoomUid, queue: QueueNumber) {
         self.changed_by_command.push((room, queue));
+    }
+
+    pub fn add_commit(&mut self, room: RoomUid, span: CommitSpan) {
+        self.commits.insert((room, span.last), span.first);
     }
 
     /// Discards the effects of the current command.
@@ -99,10 +105,25 @@ impl Effects {
         self.consumers_freed.clear();
         let mut effects = std::mem::take(&mut self.kept);
         effects.extend(changes);
+        self.set_commit_revisions(&mut effects);
         effects.sort_by_key(|effect| match effect {
             Effect::Changed(change) => (false, change.revision),
-            _ => (true, conclave_types::Revision(0)),
+            _ => (true, Revision(0)),
         });
         effects
+    }
+
+    /// Sets `commit_revision` in each change that a commit of the log entry made.
+    fn set_commit_revisions(&mut self, effects: &mut [Effect]) {
+        let commits = std::mem::take(&mut self.commits);
+        for effect in effects {
+            if let Effect::Changed(change) = effect
+                && let Some(((room, last), first)) = commits.range((change.room, change.revision)..).next()
+                && *room == change.room
+                && *first <= change.revision
+            {
+                change.commit_revision = *last;
+            }
+        }
     }
 }

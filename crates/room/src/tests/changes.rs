@@ -7,6 +7,7 @@ use crate::{Change, ChangeKind, Effect, Outcome, Refusal, read};
 
 fn change(revision: u64, by: Option<&str>, in_session: bool, kind: ChangeKind) -> Change {
     Change {
+        commit_revision: Revision(0),
         room: ROOM,
         revision: Revision(revision),
         time: Timestamp(START),

@@ -120,7 +120,7 @@ fn run_on_both(shard: &mut Shard, model: &mut Model, operation: Operation) {
     assert_eq!(applied.outcomes, [model.apply(operation)]);
     let emitted = |StoredEntryChange { revision, time, participant, key, change }| {
         let kind = ChangeKind::EntryChanged { key, change };
-        Change { room: ROOM, revision, time, participant, session: None, kind }
+        Change { room: ROOM, revision, commit_revision: Revision(0), time, participant, session: None, kind }
     };
     let expected: Vec<Change> = model.changes[changes_before..].iter().cloned().map(emitted).collect();
     assert_eq!(changes(applied.effects), expected);

@@ -7,7 +7,7 @@ use super::*;
 fn message(body: &'static [u8], lane: v1::Lane) -> v1::Event {
     let message = v1::Message { r#type: "chat".into(), body: body.into(), lane: lane.into(), ..Default::default() };
     let time = Some(prost_types::Timestamp { seconds: 1_700_000_000, nanos: 5_000_000 });
-    v1::Event { revision: 7, time, participant: "ann".into(), kind: Some(Kind::Message(message)) }
+    v1::Event { revision: 7, commit_revision: 0, time, participant: "ann".into(), kind: Some(Kind::Message(message)) }
 }
 
 fn json_of(event: v1::Event) -> Value {

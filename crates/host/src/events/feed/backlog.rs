@@ -1,7 +1,7 @@
 //! Buffers the events that were read from storage until they are sent to a subscriber, in revision order.
 //!
 //! A document update stays in its stored form until it leaves the buffer, and is encoded only at that point. Large
-//! updates are split into parts.
+//! updates are split into parts. All buffered events of a commit leave the buffer in one batch.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,9 @@ use conclave_proto::v1;
 use conclave_types::Revision;
 
 use super::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
+use crate::events::commits::CommitLookup;
 use crate::events::update::{PART_BYTES, Update};
+use crate::faults::Fault;
 
 /// One element's content.
 pub enum Next {
@@ -27,12 +29,15 @@ enum Item {
 
 #[derive(Debug, Default)]
 pub struct Backlog {
-    items: VecDeque<Item>,
+    /// Each item with the last revision of its commit, or with 0 if the item is not part of a commit.
+    items: VecDeque<(Item, Revision)>,
     /// Total bytes of the buffered events.
     bytes: usize,
     /// A large update is sent in parts. This is the number of parts of the first buffered update that were already
     /// handed out for sending.
     parts: u32,
+    /// The buffer accepts events up to this revision even if it is full, because they complete a commit.
+    accepts_upto: Revision,
 }
 
 impl Item {
@@ -41,6 +46,11 @@ impl Item {
             Item::Event(revision, _) | Item::Gap(revision, _) => *revision,
             Item::Update(update) => update.revision,
         }
+    }
+
+    /// True for a gap and for a document's compacted state. Both stand for changes that are no longer stored one by one.
+    fn replaces_history(&self) -> bool {
+        matches!(self, Item::Gap(..) | Item::Update(Update { state: true, .. }))
     }
 
     fn bytes(&self) -> usize {
@@ -68,34 +78,60 @@ impl Backlog {
     }
 
     fn push(&mut self, item: Item) {
+        if let Item::Update(Update { state: true, .. }) = item {
+            // A compacted state can be large, so never buffer several of them to complete a commit.
+            self.accepts_upto = Revision(0);
+        }
         self.bytes += item.bytes();
-        self.items.push_back(item);
+        self.items.push_back((item, Revision(0)));
+    }
+
+    /// Lets the buffer accept the remaining events of the commit to which its newest event belongs.
+    pub fn accept_rest_of_commit(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
+        if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.replaces_history()) {
+            self.accepts_upto = commits.commit_revision(newest.revision())?;
+        }
+        Ok(())
+    }
+
+    /// Looks up the commit of each buffered event. Call this once the buffer is filled.
+    pub fn find_commits(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
+        for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.replaces_history()) {
+            *commit_revision = commits.commit_revision(item.revision())?;
+        }
+        Ok(())
     }
 
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// True if enough events are buffered to fill one batch for the subscriber.
-    pub fn is_full(&self) -> bool {
-        self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS
+    /// True if the event at revision `next` should wait, because enough events are buffered to fill one batch.
+    pub fn is_full_before(&self, next: Revision) -> bool {
+        next > self.accepts_upto && (self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS)
     }
 
     /// Returns the revision just before the first buffered event, or `None` if nothing is buffered. All events up to
     /// the returned revision have already left the buffer.
     pub fn revision_before_first_buffered_event(&self) -> Option<Revision> {
-        self.items.front().map(|item| Revision(item.revision().0.saturating_sub(1)))
+        self.items.front().map(|(item, _)| Revision(item.revision().0.saturating_sub(1)))
     }
 
     /// Removes and returns as many events as fit in one batch.
     pub fn next(&mut self) -> Option<Next> {
-        let mut batch = EventBatch::default();
-        while let Some(first) = self.items.front() {
-            if !batch.is_empty() && batch.len() + first.bytes() > ELEMENT_BYTES {
+        let (mut batch, mut previous_commit) = (EventBatch::default(), Revision(0));
+        while let Some((first, commit)) = self.items.front() {
+            let is_in_commit = *commit != Revision(0);
+            let continues_commit = is_in_commit && *commit == previous_commit;
+            if !batch.is_empty() && !continues_commit && batch.len() + first.bytes() > ELEMENT_BYTES {
                 break;
             }
+            previous_commit = *commit;
             match first {
-                Item::Event(_, event) => batch.push(event),
+                Item::Event(_, event) => batch.push(&event.clone().with_commit_revision(commit.0)),
+                Item::Update(update) if is_in_commit => {
+                    update.events().into_iter().for_each(|part| batch.push(&part.with_commit_revision(commit.0)));
+                }
                 Item::Update(update) if update.bytes.len() > PART_BYTES => {
                     // The batch is empty here: an update that is split into parts is too large to share a batch with
                     // earlier events.
@@ -120,7 +156,7 @@ impl Backlog {
 
     fn remove_first_buffered_event(&mut self) {
         self.parts = 0;
-        if let Some(first) = self.items.pop_front() {
+        if let Some((first, _)) = self.items.pop_front() {
             self.bytes -= first.bytes();
         }
     }

@@ -26,6 +26,7 @@ use super::element::{Cursor, ELEMENT_BYTES, Element, ElementBody};
 use super::place::FeedContext;
 use super::turns::{DocumentMemoryPermits, DocumentPermit};
 use crate::documents::{self, ContentKnownToClient, MissingUpdate, MissingUpdates};
+use crate::events::commits::CommitLookup;
 use crate::events::hub::{Channel, ListenerHandle, PublishedEvent, Taken};
 use crate::events::update::Update;
 use crate::faults::Fault;
@@ -193,6 +194,7 @@ impl DocumentFeed {
                 });
             }
         }
+        backlog.find_commits(&mut CommitLookup::new(&self.at.shard, &self.at.shard.snapshot_tables(), self.at.room))?;
         Ok(Phase::Sending { backlog, revision, vector, _turn: turn })
     }
 

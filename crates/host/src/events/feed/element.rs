@@ -9,7 +9,7 @@ use conclave_types::Revision;
 
 use crate::events::hub::PublishedEvent;
 
-/// Maximum bytes of events in one batch that a feed returns, unless a single event is larger.
+/// Maximum bytes of events in one batch that a feed returns, unless a single event or one commit needs more.
 pub const ELEMENT_BYTES: usize = 64 << 10;
 /// Maximum number of events that a feed reads from storage for one batch.
 pub const ELEMENT_EVENTS: usize = 256;
@@ -72,12 +72,12 @@ impl Cursor {
     }
 
     /// Builds a batch from live events and advances the cursor. Skips events that were already read from storage. If
-    /// `taken` contains one event of a revision, `taken` must contain all events of that revision.
+    /// `taken` contains one event of a revision or a commit, `taken` must contain all its events.
     pub(super) fn batch(&mut self, taken: &[Arc<PublishedEvent>]) -> EventBatch {
         let mut batch = EventBatch::default();
         let fresh = |event: &&Arc<PublishedEvent>| event.revision == Revision(0) || event.revision > self.stored;
         taken.iter().filter(fresh).for_each(|event| batch.push(&event.event));
-        self.sent = taken.iter().map(|event| event.revision).fold(self.sent, Revision::max);
+        self.sent = taken.iter().map(|event| event.cursor()).fold(self.sent, Revision::max);
         batch
     }
 }

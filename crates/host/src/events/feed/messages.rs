@@ -12,9 +12,11 @@ use tokio::sync::Notify;
 
 use super::element::{Cursor, ELEMENT_BYTES, ELEMENT_EVENTS, Element};
 use super::place::FeedContext;
+use crate::events::commits::CommitLookup;
 use crate::events::hub::{Channel, ListenerHandle, Taken};
 use crate::faults::Fault;
 use crate::shard::broken;
+use crate::shard::tables::SnapshotTables;
 
 pub struct MessagesFeed {
     at: FeedContext,
@@ -64,28 +66,23 @@ impl MessagesFeed {
 
     /// Reads the next batch of messages or marker from storage. Returns `None` once the subscriber has caught up.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
-        // Read the room's revision before the messages, so that the message read sees every message up to that
-        // revision.
-        let revision = self.at.revision()?;
-        let (tables, group) = (self.at.shard.tables(), self.at.shard.group_id());
+        let (tables, group, room) = (self.at.shard.snapshot_tables(), self.at.shard.group_id(), self.at.room);
+        let revision = read::revision(&tables, group, room).map_err(broken)?.ok_or_else(|| self.at.room_not_found())?;
         let after = self.cursor.sent();
-        let stored = read::messages(&tables, group, self.at.room, after, ELEMENT_EVENTS, ELEMENT_BYTES);
-        let stored = stored.map_err(broken)?;
-        // Check how far old messages were deleted only after reading the messages. In this order, a message that is
-        // deleted concurrently is either read or reported as a gap.
-        let trimmed_to = read::message_log(&tables, group, self.at.room).map_err(broken)?.trimmed_to;
+        let trimmed_to = read::message_log(&tables, group, room).map_err(broken)?.trimmed_to;
         if after < trimmed_to {
             self.cursor = Cursor::at(trimmed_to);
             return Ok(Some(Element::gap(trimmed_to, after, trimmed_to)));
         }
+        let mut commits = CommitLookup::new(&self.at.shard, &tables, room);
+        let (stored, read_to) = self.read_whole_commits(&tables, &mut commits, after)?;
         self.caught_up = stored.is_empty();
-        let sent = stored.last().map_or(revision.max(after), |last| last.revision);
+        let sent = if stored.is_empty() { revision.max(after) } else { read_to };
         self.cursor = Cursor::at(sent);
         let mut batch = EventBatch::default();
-        stored
-            .iter()
-            .filter(|message| !self.at.is_subscribers_session(message.session))
-            .for_each(|message| batch.push(&encoded(message)));
+        for message in stored.iter().filter(|message| !self.at.is_subscribers_session(message.session)) {
+            batch.push(&encoded(message).with_commit_revision(commits.commit_revision(message.revision)?.0));
+        }
         match batch.is_empty() {
             // All messages in this read came from the subscriber's own session, so none is sent. Storage may hold more
             // messages.
@@ -93,6 +90,27 @@ impl MessagesFeed {
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
         }
+    }
+
+    /// Reads one batch of the messages after `after`, plus the remaining messages of a commit in which the batch ends.
+    /// Also returns the revision up to which all messages were read.
+    fn read_whole_commits(
+        &self,
+        tables: &SnapshotTables,
+        commits: &mut CommitLookup<'_>,
+        after: Revision,
+    ) -> Result<(Vec<StoredMessage>, Revision), Fault> {
+        let (group, room) = (self.at.shard.group_id(), self.at.room);
+        let read = |after, count| read::messages(tables, group, room, after, count, ELEMENT_BYTES).map_err(broken);
+        let mut stored = read(after, ELEMENT_EVENTS)?;
+        let Some(mut read_to) = stored.last().map(|last| last.revision) else { return Ok((stored, after)) };
+        let end = commits.commit_revision(read_to)?;
+        while read_to < end {
+            let rest = read(read_to, (end.0 - read_to.0) as usize)?;
+            read_to = rest.last().map_or(end, |last| last.revision.min(end));
+            stored.extend(rest.into_iter().take_while(|message| message.revision <= end));
+        }
+        Ok((stored, read_to))
     }
 
     /// Returns a batch without events, which only tells the subscriber the revision that the feed has reached. The

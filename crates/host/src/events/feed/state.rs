@@ -22,12 +22,12 @@ use bytes::Bytes;
 use conclave_proto::events::{EncodedEvent, EventBatch};
 use conclave_proto::v1;
 use conclave_room::read::ReadLimits;
-use conclave_room_wire::entries;
 use conclave_types::{KeySelector, Revision};
 use tokio::sync::Notify;
 
 use super::element::{ELEMENT_BYTES, ELEMENT_EVENTS, Element};
 use super::place::FeedContext;
+use crate::events::commits::CommitLookup;
 use crate::events::hub::{Audience, Channel, EventSubject, ListenerHandle, PublishedEvent, Taken};
 use crate::faults::Fault;
 use crate::shard::broken;
@@ -132,11 +132,12 @@ impl StateFeed {
                 },
                 Phase::BufferedChanges(buffer) => {
                     let mut batch = EventBatch::default();
-                    while batch.len() < ELEMENT_BYTES
-                        && let Some(event) = buffer.events.pop_front()
+                    // The cursor is ahead of the next event only while that event belongs to a commit in the batch.
+                    while let Some(event) =
+                        buffer.events.pop_front_if(|next| batch.len() < ELEMENT_BYTES || next.revision <= self.cursor)
                     {
                         batch.push(&event.event);
-                        self.cursor = event.revision;
+                        self.cursor = event.cursor();
                     }
                     if buffer.events.is_empty() {
                         self.cursor = self.cursor.max(buffer.read_to);
@@ -193,12 +194,12 @@ impl StateFeed {
             return Ok(None);
         }
         let limits = ReadLimits { count: ELEMENT_EVENTS, bytes: ELEMENT_BYTES };
-        let page = view.changes(self.cursor, |key| self.selector.matches(key), limits).map_err(broken)?;
-        self.cursor = page.read_to;
-        if page.read_to >= view.revision {
+        let mut commits = CommitLookup::new(&self.at.shard, &tables, self.at.room);
+        let (events, read_to) = commits.entry_changes(&view, &self.selector, self.cursor, limits)?;
+        self.cursor = read_to;
+        if read_to >= view.revision {
             self.phase = Phase::LiveChanges;
         }
-        let events: Vec<_> = page.changes.into_iter().map(entries::event).collect();
         Ok(self.element_unless_empty_batch(EventBatch::of(&events)))
     }
 
@@ -223,7 +224,7 @@ impl StateFeed {
     fn read_hub(&mut self, after: Revision) -> Result<Published, Fault> {
         let (mut read_to, mut events) = (after, Vec::new());
         let is_wanted = |event: &PublishedEvent| {
-            read_to = read_to.max(event.revision);
+            read_to = read_to.max(event.cursor());
             match &event.about {
                 EventSubject::Entry(key) => event.revision > after && self.selector.matches(key),
                 _ => {
@@ -262,6 +263,7 @@ pub async fn publish_progress_event(at: &FeedContext) -> Result<Revision, Fault>
     at.shard.read_barrier().await?;
     let marker = PublishedEvent {
         revision,
+        commit_revision: Revision(0),
         origin: None,
         audience: Audience::All,
         about: EventSubject::Progress,

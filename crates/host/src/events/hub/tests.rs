@@ -10,7 +10,15 @@ const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 fn event(revision: u64, origin: Option<SessionId>, audience: Audience) -> Arc<PublishedEvent> {
     let event = EncodedEvent::of(&v1::Event { revision, participant: "x".repeat(100), ..Default::default() });
     let revision = Revision(revision);
-    Arc::new(PublishedEvent { revision, origin, audience, about: EventSubject::Messages, ends_channel: false, event })
+    Arc::new(PublishedEvent {
+        revision,
+        commit_revision: Revision(0),
+        origin,
+        audience,
+        about: EventSubject::Messages,
+        ends_channel: false,
+        event,
+    })
 }
 
 fn revisions(listening: &mut ListenerHandle) -> (Taken, Vec<u64>) {

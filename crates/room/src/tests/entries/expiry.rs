@@ -66,6 +66,7 @@ fn timer_removes_an_expired_entry_with_a_change_that_has_no_participant() {
 
     shard.wait(1);
     let expected = Change {
+        commit_revision: Revision(0),
         room: ROOM,
         revision: Revision(3),
         time: Timestamp(START + 100),

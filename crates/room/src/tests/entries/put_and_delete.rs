@@ -130,6 +130,7 @@ fn write_that_asks_for_the_previous_entry_gets_it() {
 fn change_from_a_session_names_the_writer_but_not_the_session() {
     let mut shard = Shard::with_room();
     let by_ann = |revision, change| Change {
+        commit_revision: Revision(0),
         room: ROOM,
         revision: Revision(revision),
         time: Timestamp(START),

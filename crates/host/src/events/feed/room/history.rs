@@ -32,6 +32,7 @@ use conclave_types::{DocumentNumber, GroupId, Revision};
 
 use super::topics::Topics;
 use crate::events::changes;
+use crate::events::commits::CommitLookup;
 use crate::events::feed::backlog::Backlog;
 use crate::events::feed::element::{ELEMENT_BYTES, ELEMENT_EVENTS};
 use crate::events::feed::messages;
@@ -136,16 +137,27 @@ impl History {
         self.read_to >= self.upto
     }
 
-    /// Adds about one batch of the next stored events to `backlog`, the subscriber's send buffer.
+    /// Adds about one batch of the next stored events to `backlog`, the subscriber's send buffer. Never stops inside a
+    /// commit.
     pub fn read(&mut self, at: &FeedContext, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         let view = View::of(at);
         if let Some(forgotten) = self.forgotten.take() {
             self.report_gap(forgotten, backlog);
         }
+        let tables = SnapshotTables(view.view.clone());
+        let mut commits = CommitLookup::new(&at.shard, &tables, at.room);
+        self.fill(&view, topics, backlog)?;
+        backlog.accept_rest_of_commit(&mut commits)?;
+        self.fill(&view, topics, backlog)?;
+        backlog.find_commits(&mut commits)
+    }
+
+    /// Adds the next stored events to `backlog` until it is full or all events are read.
+    fn fill(&mut self, view: &View<'_>, topics: &Topics, backlog: &mut Backlog) -> Result<(), Fault> {
         loop {
-            self.read_messages(&view, backlog)?;
+            self.read_messages(view, backlog)?;
             if let Some(entries) = &mut self.entries
-                && let Some(lost_to) = entries.refill(at, &SnapshotTables(view.view.clone()), self.upto)?
+                && let Some(lost_to) = entries.refill(view.at, &SnapshotTables(view.view.clone()), self.upto)?
             {
                 self.report_gap(lost_to, backlog);
             }
@@ -153,10 +165,10 @@ impl History {
             let merged_to = turn.map_or(self.upto, |(next, _)| Revision(next.0.saturating_sub(1)));
             self.read_to = self.read_to.max(merged_to);
             let Some((revision, turn)) = turn else { return Ok(()) };
-            if backlog.is_full() {
+            if backlog.is_full_before(revision) {
                 return Ok(());
             }
-            self.take(&view, topics, revision, turn, backlog)?;
+            self.take(view, topics, revision, turn, backlog)?;
         }
     }
 

@@ -1,0 +1,104 @@
+//! Handler of `RoomService.Commit`.
+//!
+//! Each write is validated and authorized by the handler of the call that makes the same write alone. The leader never
+//! refuses a commit because a condition does not hold. Only the state machine does, because only it recognises a retry,
+//! and only it sees the writes that are still on their way through the log.
+
+mod conditions;
+mod errors;
+mod limits;
+mod updates;
+mod writes;
+
+use bytes::Bytes;
+use conclave_proto::v1;
+use conclave_room::operation::Commit;
+use conclave_room::{Committed, Outcome};
+use prost::Message;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::context::Context;
+use super::handler::{Admission, Handler, write};
+use super::target::{Room, Target};
+use crate::faults::Fault;
+
+use errors::{PartName, Parts};
+
+impl Handler for v1::CommitRequest {
+    type Target = Room;
+
+    async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
+        limits::check(&self)?;
+        let digest = if self.request_id.is_empty() { Bytes::new() } else { digest(&self) };
+        let mut commit = Commit { room: ctx.room, digest, conditions: Vec::new(), writes: Vec::new() };
+        let (mut parts, mut unchecked_updates) = (Parts::default(), Vec::new());
+        for (index, condition) in self.conditions.into_iter().enumerate() {
+            let name = PartName::of_condition(index, &condition);
+            let condition = conditions::admit(ctx, condition).await.map_err(|fault| name.locate(fault))?;
+            parts.add_condition(name, &condition);
+            commit.conditions.push(condition);
+        }
+        for (index, asked) in self.writes.into_iter().enumerate() {
+            let name = PartName::of_write(index, &asked);
+            let admitted = writes::admit(ctx, asked).await.map_err(|fault| name.locate(fault))?;
+            parts.add_write(name, admitted.entry_key());
+            match admitted {
+                writes::AdmittedWrite::Operation(operation) => commit.writes.push(*operation),
+                writes::AdmittedWrite::Update(update) => unchecked_updates.push((name, update)),
+            }
+        }
+        let updates = updates::admit(ctx, &self.request_id, &mut commit, unchecked_updates).await?;
+        write(commit, move |ctx, outcome| match outcome {
+            Outcome::Committed(committed) => {
+                updates.record_as_applied(ctx);
+                Ok(response(committed))
+            }
+            Outcome::CommitRefused { part, refusal } => Err(parts.error_for_refusal(ctx, part, refusal)),
+            other => Err(Self::fault(other)),
+        })
+    }
+}
+
+/// Hashes the request. The hash only detects a participant's accidental reuse of its own request id, so it need not be
+/// cryptographic.
+fn digest(request: &v1::CommitRequest) -> Bytes {
+    Bytes::copy_from_slice(&xxh3_128(&request.encode_to_vec()).to_be_bytes())
+}
+
+/// Parses a resource name in a commit, which may omit `rooms/{room}/`. `field` is the field that holds the name.
+fn resolve<T: Target>(ctx: &Context, name: &str, field: &str) -> Result<T, Fault> {
+    let parsed = match name {
+        "" => T::parse(&format!("rooms/{}", ctx.room_name)),
+        _ if name.starts_with("rooms/") => T::parse(name),
+        _ => T::parse(&format!("rooms/{}/{name}", ctx.room_name)),
+    };
+    let (room, target) = parsed.map_err(|fault| fault.with("field", field))?;
+    if room != ctx.room_name {
+        let message =
+            format!("{field} names the room {room}, but a commit can use only its own room {}", ctx.room_name);
+        return Err(Fault { message, ..Fault::other_room() }.with("field", field));
+    }
+    Ok(target)
+}
+
+fn response(Committed { first_revision, revision, results }: Committed) -> v1::CommitResponse {
+    let results = results.into_iter().map(write_result).collect();
+    v1::CommitResponse { first_revision: first_revision.0, revision: revision.0, results }
+}
+
+fn write_result(outcome: Outcome) -> v1::WriteResult {
+    let at = |revision: conclave_types::Revision| v1::WriteResult { revision: revision.0, ..Default::default() };
+    match outcome {
+        Outcome::EntryAdded { revision, sum, .. } => v1::WriteResult { sum: Some(sum), ..at(revision) },
+        Outcome::EntryDeleted { revision, deleted, .. } => v1::WriteResult { deleted: Some(deleted), ..at(revision) },
+        Outcome::Sent { first_item, revision, duplicates } => {
+            v1::WriteResult { first_item: Some(first_item), duplicates, ..at(revision) }
+        }
+        Outcome::EntryPut { revision, .. }
+        | Outcome::Settled { revision, .. }
+        | Outcome::Posted { revision }
+        | Outcome::Pushed { revision } => at(revision),
+        // The writes that a commit allows have no other outcomes.
+        _ => v1::WriteResult::default(),
+    }
+}

@@ -1,0 +1,144 @@
+//! Builds the errors of a commit. Each error names the condition or write that caused it.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use conclave_proto::v1;
+use conclave_proto::v1::{ErrorReason, commit_condition, commit_write};
+use conclave_room::{CommitCondition, CommitPart, Refusal};
+use conclave_room_wire::refusal::refused;
+use conclave_types::{EntryKey, Revision};
+
+use crate::api::context::Context;
+use crate::faults::{self, Fault};
+use crate::rooms;
+use crate::state::reads;
+
+/// Maximum size of an entry's value that a conflict reports. Errors travel in gRPC trailers, which common clients limit
+/// to 8 KiB, and the value is encoded in base64 twice on the way.
+const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
+
+/// The path of a condition or write in the request, such as `writes[2].put_entry`.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct PartName {
+    list: &'static str,
+    pub index: usize,
+    /// Name of the field that is set, or `None` if no known field is set.
+    kind: Option<&'static str>,
+}
+
+impl PartName {
+    pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> PartName {
+        let kind = condition.kind.as_ref().map(|kind| match kind {
+            commit_condition::Kind::Entry(_) => "entry",
+            commit_condition::Kind::Unchanged(_) => "unchanged",
+            commit_condition::Kind::Delivery(_) => "delivery",
+            commit_condition::Kind::Document(_) => "document",
+            commit_condition::Kind::Etag(_) => "etag",
+        });
+        PartName { list: "conditions", index, kind }
+    }
+
+    pub fn of_write(index: usize, write: &v1::CommitWrite) -> PartName {
+        let kind = write.kind.as_ref().map(|kind| match kind {
+            commit_write::Kind::PutEntry(_) => "put_entry",
+            commit_write::Kind::AddToEntry(_) => "add_to_entry",
+            commit_write::Kind::DeleteEntry(_) => "delete_entry",
+            commit_write::Kind::SendItems(_) => "send_items",
+            commit_write::Kind::AckDeliveries(_) => "ack_deliveries",
+            commit_write::Kind::NackDeliveries(_) => "nack_deliveries",
+            commit_write::Kind::PostMessage(_) => "post_message",
+            commit_write::Kind::PushUpdate(_) => "push_update",
+        });
+        PartName { list: "writes", index, kind }
+    }
+
+    /// Adds this path to the message and to the metadata `field` of an error, and sets the metadata `index`.
+    pub fn locate(self, mut fault: Fault) -> Fault {
+        if faults::ends_session_stream(&fault) {
+            return fault;
+        }
+        let path = match self.kind {
+            Some(kind) => format!("{}[{}].{kind}", self.list, self.index),
+            None => format!("{}[{}]", self.list, self.index),
+        };
+        fault.message = format!("{path}: {}", fault.message);
+        let field = match fault.metadata.remove("field") {
+            Some(field) if Some(&*field) != self.kind => format!("{path}.{field}"),
+            _ => path,
+        };
+        fault.with("field", field).with("index", self.index)
+    }
+}
+
+/// The name of each condition and write of a proposed commit, with the key of its entry if it has one.
+#[derive(Default)]
+pub(super) struct Parts {
+    conditions: Vec<(PartName, Option<EntryKey>)>,
+    writes: Vec<(PartName, Option<EntryKey>)>,
+}
+
+impl Parts {
+    pub fn add_condition(&mut self, name: PartName, condition: &CommitCondition) {
+        let key = if let CommitCondition::Entry { key, .. } = condition { Some(key.clone()) } else { None };
+        self.conditions.push((name, key));
+    }
+
+    pub fn add_write(&mut self, name: PartName, key: Option<EntryKey>) {
+        self.writes.push((name, key));
+    }
+
+    pub fn error_for_refusal(&self, ctx: &Context, part: CommitPart, refusal: Refusal) -> Fault {
+        let (found, fault) = match part {
+            CommitPart::Condition(index) => (self.conditions.get(index as usize), condition_error(ctx, refusal)),
+            CommitPart::Write(index) => (self.writes.get(index as usize), write_error(refusal)),
+        };
+        let Some((name, key)) = found else { return fault };
+        let value = match (refusal, key) {
+            (Refusal::EntryDiffers { revision }, Some(key)) => small_value_at_revision(ctx, key, revision),
+            _ => None,
+        };
+        name.locate(value.into_iter().fold(fault, |fault, value| fault.with("value", value)))
+    }
+}
+
+fn condition_error(ctx: &Context, refusal: Refusal) -> Fault {
+    let mut fault = refused(refusal);
+    // The field in that error belongs to a single write, and a commit's condition has no such field.
+    fault.metadata.remove("field");
+    match refusal {
+        Refusal::RevisionTooOld { kept_after } => Fault::revision_too_old("since_revision", kept_after.0),
+        Refusal::RevisionAhead { revision } => {
+            Fault::field_invalid("since_revision", &format!("must not be above the room's revision {revision}"))
+        }
+        Refusal::DeliveryUnknown { .. } => {
+            Fault::new(ErrorReason::DeliveryUnknown, "the queue never issued this delivery").with("field", "id")
+        }
+        Refusal::EtagMismatch => {
+            let etag = ctx.shard.room(ctx.room).ok().flatten().map(|room| rooms::format_room_etag(room.uid, room.etag));
+            Fault::new(ErrorReason::ConditionFailed, fault.message).with("etag", etag.unwrap_or_default())
+        }
+        _ => fault,
+    }
+}
+
+fn write_error(refusal: Refusal) -> Fault {
+    let mut fault = refused(refusal);
+    match refusal {
+        Refusal::DeliveryUnknown { index }
+        | Refusal::DeliveryStale { index }
+        | Refusal::DeliveryAlreadyDone { index } => fault.with("field", format!("deliveries[{index}]")),
+        // The field in these errors is a limit of the room, and not a field of the write.
+        Refusal::TooManyEntries { .. } | Refusal::StateTooLarge { .. } => {
+            fault.metadata.remove("field");
+            fault
+        }
+        _ => fault,
+    }
+}
+
+/// Returns an entry's value in base64, if the value is small and the entry still has `revision`.
+fn small_value_at_revision(ctx: &Context, key: &EntryKey, revision: Revision) -> Option<String> {
+    let tables = ctx.shard.snapshot_tables();
+    let entry = reads::view(ctx.room_on_leader(), &tables).ok()?.entry(key).ok()??;
+    let is_reported = entry.revision == revision && entry.value.len() <= MAX_REPORTED_VALUE_BYTES;
+    is_reported.then(|| BASE64_STANDARD.encode(entry.value))
+}

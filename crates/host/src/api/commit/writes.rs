@@ -1,0 +1,75 @@
+//! Validates and authorizes the writes of a commit.
+
+use conclave_proto::v1;
+use conclave_proto::v1::commit_write::Kind;
+use conclave_room::Operation;
+use conclave_room::operation::{AddToEntry, DeleteEntry, PutEntry};
+use conclave_types::EntryKey;
+
+use super::resolve;
+use crate::api::context::Context;
+use crate::api::handler::{self, Admitted, Handler};
+use crate::documents::PushRequest;
+use crate::faults::Fault;
+
+pub(super) enum AdmittedWrite {
+    Operation(Box<Operation>),
+    /// A document update that is authorized, but whose content is not checked yet.
+    Update(PushRequest),
+}
+
+impl AdmittedWrite {
+    /// Returns the key of the entry that the write changes, if it changes one.
+    pub fn entry_key(&self) -> Option<EntryKey> {
+        let AdmittedWrite::Operation(operation) = self else { return None };
+        match &**operation {
+            Operation::PutEntry(PutEntry { write, .. })
+            | Operation::AddToEntry(AddToEntry { write, .. })
+            | Operation::DeleteEntry(DeleteEntry { write }) => Some(write.key.clone()),
+            _ => None,
+        }
+    }
+}
+
+pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<AdmittedWrite, Fault> {
+    let rule = "must set put_entry, add_to_entry, delete_entry, send_items, ack_deliveries, nack_deliveries, \
+                post_message or push_update: make other writes in calls of their own";
+    match asked.kind.ok_or_else(|| Fault::field_invalid("kind", rule))? {
+        Kind::PutEntry(v1::PutEntryRequest { return_previous: true, .. })
+        | Kind::AddToEntry(v1::AddToEntryRequest { return_previous: true, .. })
+        | Kind::DeleteEntry(v1::DeleteEntryRequest { return_previous: true, .. }) => {
+            let rule = "must not be set in a commit: read the entry first, and make its revision a condition";
+            Err(Fault::field_invalid("return_previous", rule))
+        }
+        Kind::PutEntry(request) => operation(ctx, request, "name").await,
+        Kind::AddToEntry(request) => operation(ctx, request, "name").await,
+        Kind::DeleteEntry(request) => operation(ctx, request, "name").await,
+        Kind::SendItems(request) => operation(ctx, request, "parent").await,
+        Kind::AckDeliveries(request) => operation(ctx, request, "parent").await,
+        Kind::NackDeliveries(request) => operation(ctx, request, "parent").await,
+        Kind::PostMessage(request) => operation(ctx, request, "parent").await,
+        Kind::PushUpdate(request) => {
+            let path = authorized_target(ctx, &request, "name")?;
+            let (create, update, author) = (request.create, request.update, ctx.claims.participant.clone());
+            Ok(AdmittedWrite::Update(PushRequest { room: ctx.room, path, create, author, update }))
+        }
+    }
+}
+
+/// Builds the operation that `request` would propose as a call of its own.
+async fn operation<R: Handler>(ctx: &Context, request: R, name_field: &str) -> Result<AdmittedWrite, Fault> {
+    let target = authorized_target(ctx, &request, name_field)?;
+    match request.admit(ctx, target).await? {
+        Admitted::Write(operation, _) => Ok(AdmittedWrite::Operation(Box::new(operation))),
+        _ => Err(Fault::internal("a write of a commit that is not one operation")),
+    }
+}
+
+fn authorized_target<R: Handler>(ctx: &Context, request: &R, name_field: &str) -> Result<R::Target, Fault> {
+    if !request.request_id().is_empty() {
+        return Err(Fault::field_invalid("request_id", "must not be set in a write: set it on the commit"));
+    }
+    let target = resolve(ctx, request.resource(), name_field)?;
+    handler::authorize(ctx, &R::METHOD, &target)?;
+    Ok(target)
+}

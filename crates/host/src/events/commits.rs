@@ -1,0 +1,63 @@
+//! Keeps the stored events of one commit together when they are read for a subscriber.
+
+use conclave_proto::v1;
+use conclave_room::CommitSpan;
+use conclave_room::read::{self, ReadLimits, StateView};
+use conclave_room_wire::entries;
+use conclave_types::{GroupId, KeySelector, Revision, RoomUid};
+
+use crate::faults::Fault;
+use crate::shard::tables::SnapshotTables;
+use crate::shard::{Shard, broken};
+
+/// Finds the commits to which revisions belong. For ascending revisions, it reads storage at most once per commit.
+pub struct CommitLookup<'a> {
+    tables: &'a SnapshotTables,
+    group: GroupId,
+    room: RoomUid,
+    /// The revision of the last read, and the first commit that ends at or after that revision.
+    last_read: Option<(Revision, Option<CommitSpan>)>,
+}
+
+impl<'a> CommitLookup<'a> {
+    pub fn new(shard: &Shard, tables: &'a SnapshotTables, room: RoomUid) -> Self {
+        CommitLookup { tables, group: shard.group_id(), room, last_read: None }
+    }
+
+    /// Returns the last revision of the commit that took `revision`. Returns 0 unless that commit took several revisions.
+    pub fn commit_revision(&mut self, revision: Revision) -> Result<Revision, Fault> {
+        let next = match self.last_read {
+            Some((from, next)) if from <= revision && next.is_none_or(|next| revision <= next.last) => next,
+            _ => read::first_commit_ending_at_or_after(self.tables, self.group, self.room, revision).map_err(broken)?,
+        };
+        self.last_read = Some((revision, next));
+        Ok(next.filter(|next| next.first <= revision).map(|commit| commit.last).unwrap_or_default())
+    }
+
+    /// Reads a page of the selected entry changes after revision `after`. Exceeds `limits` as far as needed to end the
+    /// page with a whole commit. Returns the events and the revision up to which the changes were read.
+    pub fn entry_changes(
+        &mut self,
+        view: &StateView<'_, SnapshotTables>,
+        selector: &KeySelector,
+        after: Revision,
+        limits: ReadLimits,
+    ) -> Result<(Vec<v1::Event>, Revision), Fault> {
+        let read = |after, limits| view.changes(after, |key| selector.matches(key), limits).map_err(broken);
+        let mut page = read(after, limits)?;
+        let end = self.commit_revision(page.read_to)?;
+        while page.read_to < end {
+            let rest = read(page.read_to, ReadLimits { count: (end.0 - page.read_to.0) as usize, ..limits })?;
+            page.changes.extend(rest.changes.into_iter().take_while(|change| change.revision <= end));
+            page.read_to = rest.read_to.min(end);
+        }
+        let mut events = Vec::with_capacity(page.changes.len());
+        for change in page.changes {
+            events.push(v1::Event {
+                commit_revision: self.commit_revision(change.revision)?.0,
+                ..entries::event(change)
+            });
+        }
+        Ok((events, page.read_to))
+    }
+}

@@ -1,0 +1,122 @@
+//! Stores the first and last revision of a room's newest commits.
+//!
+//! Messages, document updates and entry changes are stored by revision, and do not say which commit made them. A
+//! subscriber that catches up from storage looks the commit up here, so that it gets all events of the commit in one
+//! batch. A commit that takes a single revision needs no record.
+
+use conclave_types::{Revision, RoomUid};
+
+use crate::codec::{Reader, Record, Writer};
+use crate::keys::Keys;
+use crate::state::{State, load};
+use crate::{TableError, TableReads, Tables};
+
+/// Number of records by which a room may exceed its limit. One scan then deletes that many records.
+const TRIM_STEP: u64 = 256;
+
+/// The consecutive revisions of one commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommitSpan {
+    pub first: Revision,
+    pub last: Revision,
+}
+
+/// Stored under the last revision of a commit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SpanRecord {
+    pub first: Revision,
+}
+
+/// Summary of the stored commits of a room.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct SpanSummary {
+    pub count: u64,
+    /// Last revision of the newest commit whose record was deleted, or 0 if none was.
+    pub trimmed_to: Revision,
+}
+
+/// Stores the revisions of a commit. Deletes the oldest records once the room has clearly more than `limit`.
+pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
+    let summary_key = state.keys.commit_summary(room);
+    let mut summary: SpanSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
+    state.overlay.put(state.keys.commit(room, span.last), SpanRecord { first: span.first }.encode());
+    summary.count += 1;
+    if summary.count >= limit + TRIM_STEP {
+        let oldest = ending_after(&state.overlay, &state.keys, room, summary.trimmed_to).take(TRIM_STEP as usize);
+        for span in oldest.collect::<Result<Vec<_>, _>>()? {
+            state.overlay.delete(state.keys.commit(room, span.last));
+            summary = SpanSummary { count: summary.count - 1, trimmed_to: span.last };
+        }
+    }
+    state.overlay.put(summary_key, summary.encode());
+    Ok(())
+}
+
+/// Iterates over the stored commits whose last revision is above `revision`, oldest first.
+pub(crate) fn ending_after<'a>(
+    reads: &'a (impl TableReads + ?Sized),
+    keys: &Keys,
+    room: RoomUid,
+    revision: Revision,
+) -> impl Iterator<Item = Result<CommitSpan, TableError>> + 'a {
+    let range = keys.commits_ending_after(room, revision);
+    reads.scan(&range.start, &range.end).map(|pair| {
+        let (key, value) = pair?;
+        Ok(CommitSpan { first: SpanRecord::decode(value)?.first, last: Keys::parse_trailing_revision(&key)? })
+    })
+}
+
+impl Record for SpanRecord {
+    const NAME: &'static str = "commit";
+
+    fn write(&self, writer: &mut Writer) {
+        writer.revision(self.first);
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, TableError> {
+        Ok(SpanRecord { first: reader.revision()? })
+    }
+}
+
+impl Record for SpanSummary {
+    const NAME: &'static str = "summary of commits";
+
+    fn write(&self, writer: &mut Writer) {
+        writer.varint(self.count);
+        writer.revision(self.trimmed_to);
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, TableError> {
+        Ok(SpanSummary { count: reader.varint()?, trimmed_to: reader.revision()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_types::{GroupId, RoomNumber, Slot};
+
+    use super::*;
+    use crate::Warm;
+    use crate::memory::MemoryTables;
+
+    #[test]
+    fn records_of_commits_have_stable_bytes() {
+        let (record, summary) = (SpanRecord { first: Revision(7) }, SpanSummary { count: 2, trimmed_to: Revision(5) });
+        assert_eq!((&record.encode()[..], &summary.encode()[..]), (&[1, 7][..], &[1, 2, 5][..]));
+        assert_eq!(
+            (SpanRecord::decode(record.encode()), SpanSummary::decode(summary.encode())),
+            (Ok(record), Ok(summary))
+        );
+    }
+
+    #[test]
+    fn room_over_its_limit_keeps_only_the_newest_commits() {
+        let (tables, room, limit) = (MemoryTables::default(), RoomUid { slot: Slot(1), number: RoomNumber(1) }, 10);
+        let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
+        let span = |number: u64| CommitSpan { first: Revision(3 * number), last: Revision(3 * number + 1) };
+        let commits = limit + 2 * TRIM_STEP;
+        (1..=commits).for_each(|number| record(&mut state, room, span(number), limit).unwrap());
+        let stored: Result<Vec<_>, _> = ending_after(&state.overlay, &state.keys, room, Revision(0)).collect();
+        assert_eq!(stored.unwrap(), (commits - limit + 1..=commits).map(span).collect::<Vec<_>>());
+    }
+}

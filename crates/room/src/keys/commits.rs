@@ -1,0 +1,22 @@
+//! Builds the keys of the records that store the revisions of a room's commits.
+
+use std::ops::Range;
+
+use conclave_types::{Revision, RoomUid};
+
+use super::{Keys, Tag, key_after};
+
+impl Keys {
+    pub fn commit_summary(&self, room: RoomUid) -> Vec<u8> {
+        self.room(room, Tag::CommitSummary, 0)
+    }
+
+    pub fn commit(&self, room: RoomUid, last: Revision) -> Vec<u8> {
+        self.key_with_revision(room, Tag::Commit, last)
+    }
+
+    /// Returns the key range of the commits whose last revision is above `after`.
+    pub fn commits_ending_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+        key_after(self.commit(room, after))..self.room_key_range_with_tag(room, Tag::Commit).end
+    }
+}

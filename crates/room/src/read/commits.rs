@@ -1,0 +1,23 @@
+//! Finds the commit to which a revision belongs.
+
+use conclave_types::{GroupId, Revision, RoomUid};
+
+use crate::commit::spans::{self, SpanSummary};
+use crate::keys::Keys;
+use crate::state::load;
+use crate::{CommitSpan, TableError, TableReads};
+
+/// Returns the oldest stored commit whose last revision is at least `revision`. `revision` belongs to that commit unless
+/// it is below the commit's first revision.
+pub fn first_commit_ending_at_or_after(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    revision: Revision,
+) -> Result<Option<CommitSpan>, TableError> {
+    let keys = Keys::new(group);
+    let Some(summary) = load::<SpanSummary>(reads, &keys.commit_summary(room))? else { return Ok(None) };
+    // Start after the deleted records, to avoid reading their RocksDB tombstones.
+    let after = Revision(revision.0.saturating_sub(1)).max(summary.trimmed_to);
+    spans::ending_after(reads, &keys, room, after).next().transpose()
+}
