@@ -49,7 +49,7 @@ pub fn nobody(participant: &str) -> Expected {
 /// Expects the error for an `after_revision` that is higher than the room's current revision.
 pub fn ahead(after_revision: u64) -> Expected {
     let error = refused(Code::OutOfRange, ErrorReason::CursorAhead);
-    error.with("after_revision", after_revision).telling("revision")
+    error.with("field", "after_revision").with("after_revision", after_revision).telling("revision")
 }
 
 pub fn request_names_other_room_error() -> Expected {

@@ -89,6 +89,7 @@ impl ApiError {
     pub fn cursor_ahead(after_revision: u64, revision: u64) -> Self {
         let message = format!("after_revision {after_revision} is beyond the room's revision {revision}");
         ApiError::new(ErrorReason::CursorAhead, message)
+            .with("field", "after_revision")
             .with("after_revision", after_revision)
             .with("revision", revision)
     }
