@@ -1,4 +1,4 @@
-//! Document metadata that is available without loading the document: its number, and the Yjs clocks of its updates.
+//! Types that identify a document, and that describe a Yjs update without its content.
 //!
 //! In a Yjs document every client numbers its insertions with a counter, called its clock. An update is described by
 //! the clock ranges that it adds and the clocks that it depends on. Comparing these clocks with the document's state

@@ -72,8 +72,8 @@ pub struct Window<R> {
     /// Sequence number and class of each frame that has not been sent on the current stream yet.
     unsent: VecDeque<(u64, FrameClass)>,
     unsent_bytes: usize,
-    /// Number of write frames that count against the window's limits; `in_window_bytes` is their total size. A write
-    /// frame counts in two cases:
+    /// Number of writes that count against the session's limit on unacknowledged writes. `in_window_bytes` is their
+    /// total size. A write counts in two cases:
     ///
     /// - It was sent on the current stream and has no reply yet.
     /// - It has a reply, but the client cannot acknowledge the reply until an earlier write is answered.
