@@ -1,5 +1,6 @@
-//! Runs the commands of the README, the quick start and `docs/state.md`, exactly as written, against a real cluster.
-//! Also runs the quick start with the packaged binary, and tests what `conclave doctor` reports for a wrong setup.
+//! Runs the commands of the README, the quick start, `docs/state.md` and `docs/commits.md`, exactly as written, against
+//! a real cluster. Also runs the quick start with the packaged binary, and tests what `conclave doctor` reports for a
+//! wrong setup.
 //!
 //! Every line of an `sh` block is a command. The `text` block after it holds the expected output, in which `…` matches
 //! text that varies between runs. If an `sh` block starts background commands or stores output in a variable, the whole
@@ -157,6 +158,18 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
     run_commands_against_cluster(path, &program, &cluster).await
 }
 
+/// Runs all commands of a page that needs the room `first-room` and the methods for room state or commits.
+async fn run_commands_in_first_room(path: &str) -> Result<()> {
+    let program = std::path::absolute(binary()?)?;
+    let cluster = start_cluster(&program)?;
+    let client = cluster.client_with_room("dev", "first-room").await?;
+    // A new cluster refuses these methods until it has raised its feature level. Wait for that by retrying the deletion
+    // of an entry that does not exist, which leaves the room unchanged.
+    let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
+    eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
+    run_commands_against_cluster(path, &program, &cluster).await
+}
+
 /// Runs all commands of a page against a cluster that already serves. `program` must be an absolute path.
 async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Cluster) -> Result<()> {
     let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
@@ -207,17 +220,12 @@ async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
 
 #[tokio::test]
 async fn commands_in_the_room_state_docs_print_the_documented_output() -> Result<()> {
-    within(async {
-        let program = std::path::absolute(binary()?)?;
-        let cluster = start_cluster(&program)?;
-        let client = cluster.client_with_room("dev", "first-room").await?;
-        // A new cluster refuses the methods for room state until it has raised its feature level. Wait for that by
-        // retrying the deletion of an entry that does not exist, which leaves the room unchanged.
-        let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
-        eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
-        run_commands_against_cluster("docs/state.md", &program, &cluster).await
-    })
-    .await
+    within(run_commands_in_first_room("docs/state.md")).await
+}
+
+#[tokio::test]
+async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()> {
+    within(run_commands_in_first_room("docs/commits.md")).await
 }
 
 #[tokio::test]

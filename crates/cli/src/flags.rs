@@ -5,6 +5,7 @@
 //! Client commands do not use [`crate::config`], so clap parses their flags directly.
 
 mod client;
+mod commit;
 mod duration;
 mod events;
 mod messaging;
@@ -22,9 +23,11 @@ use clap::{Args, Parser, Subcommand};
 use crate::config::options::{self, Spec};
 use crate::doctor::DoctorArgs;
 pub use client::{ClientFlags, Labels, Output, Payload, Retention, RoomCommand, RoomsCommand, WatchTopic};
-pub use duration::written as written_duration;
+pub use commit::CommitArgs;
+pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
 pub use messaging::{MessageArgs, MessagingCommand};
+pub use moment::moment as parse_timestamp;
 pub use operator::{CreateToken, LeaderArgs, OperatorFlags, StatusArgs, TokenCommand};
 pub use participants::{AttachArgs, ParticipantsCommand};
 pub use queue::{

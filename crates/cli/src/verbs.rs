@@ -4,6 +4,7 @@ pub mod operator;
 pub mod status;
 
 mod body;
+mod commit;
 mod documents;
 mod events;
 mod failure;
@@ -34,6 +35,7 @@ pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
         RoomCommand::Messaging { command } => messaging::run(&client, flags.output, command).await,
         RoomCommand::Sync { command } => documents::run(&client, flags.output, command).await,
         RoomCommand::State { command } => state::run(&client, flags.output, command).await,
+        RoomCommand::Commit(arguments) => commit::run(&client, flags.output, &arguments).await,
         RoomCommand::Participants { command } => participants::run(&client, flags.output, command).await,
     }
 }

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use conclave_types::RoomName;
 use conclave_types::limits::{MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 
+use super::commit::{self, CommitArgs};
 use super::duration;
 use super::events::FollowArgs;
 use super::messaging::MessagingCommand;
@@ -141,6 +142,9 @@ pub enum RoomCommand {
         #[command(subcommand)]
         command: StateCommand,
     },
+    /// Apply several writes to the room's state, queues, messages and documents: all of them, or none
+    #[command(after_help = commit::FILE_HELP)]
+    Commit(CommitArgs),
     /// List or watch the room's participants, or join the room as a participant
     Participants {
         #[command(subcommand)]

@@ -278,7 +278,7 @@ pub struct MoveArgs {
 }
 
 /// Returns a parser for non-empty text of at most `max_bytes`.
-fn text_parser_with_max_bytes(max_bytes: usize) -> impl Fn(&str) -> Result<String, String> + Clone {
+pub(super) fn text_parser_with_max_bytes(max_bytes: usize) -> impl Fn(&str) -> Result<String, String> + Clone {
     move |text| match text.len() {
         0 => Err("must not be empty".to_owned()),
         len if len > max_bytes => Err(format!("must be at most {max_bytes} bytes, and is {len}")),

@@ -87,13 +87,17 @@ impl Row {
             Some(kind) => contents(kind),
             None => ("unknown", "of a later version".to_owned(), json!({})),
         };
+        let mut fields = object(fields);
+        if event.commit_revision != 0 {
+            fields.insert("commit_revision".to_owned(), json!(event.commit_revision));
+        }
         Row {
             revision: event.revision,
             time: event.time.map(|time| time.to_string()),
             participant: event.participant,
             kind,
             summary,
-            fields: object(fields),
+            fields,
         }
     }
 

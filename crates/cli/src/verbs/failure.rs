@@ -1,9 +1,14 @@
 //! Formats a failed command's error message, error reason and suggested fix, and chooses its exit status.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use conclave_client::ClientError;
 use conclave_proto::v1::ErrorReason;
+
+use super::body;
 
 /// Returns the text that a failed command prints.
 pub fn explain(error: &anyhow::Error) -> String {
@@ -12,7 +17,9 @@ pub fn explain(error: &anyhow::Error) -> String {
         let name = reason.as_str_name();
         // Writing to a string does not fail.
         let _ = write!(text, "\nreason: {}", name.strip_prefix("ERROR_REASON_").unwrap_or(name));
-        if let Some(remedy) = remedy(reason) {
+        if let Some(metadata) = metadata_of_failed_commit_condition(error) {
+            text.push_str(&explain_failed_commit_condition(metadata));
+        } else if let Some(remedy) = remedy(reason) {
             let _ = write!(text, "\nremedy: {remedy}");
         }
     }
@@ -37,6 +44,30 @@ pub fn exit_status(error: &anyhow::Error) -> u8 {
 
 fn reason_of(error: &anyhow::Error) -> Option<ErrorReason> {
     error.downcast_ref::<ClientError>().and_then(|error| error.reason)
+}
+
+/// Returns the error's metadata if a condition of a commit did not hold. The failed condition of a single write has no
+/// `index`.
+fn metadata_of_failed_commit_condition(error: &anyhow::Error) -> Option<&BTreeMap<String, String>> {
+    let ClientError { reason, metadata, .. } = error.downcast_ref()?;
+    (*reason == Some(ErrorReason::ConditionFailed) && metadata.contains_key("index")).then_some(metadata)
+}
+
+/// Returns the lines that show what the server found instead of the required state, and a suggested fix.
+fn explain_failed_commit_condition(metadata: &BTreeMap<String, String>) -> String {
+    let mut text = String::new();
+    for key in ["revision", "etag", "delivery"] {
+        text.extend(metadata.get(key).map(|found| format!("\n{key}: {found}")));
+    }
+    if let Some(value) = metadata.get("value").and_then(|value| STANDARD.decode(value).ok()) {
+        let label = if std::str::from_utf8(&value).is_ok() { "value" } else { "value in base64" };
+        let _ = write!(text, "\n{label}: {}", body::line(&value));
+    }
+    let remedy = match metadata.contains_key("delivery") {
+        true => "continue with `conclave room queue receive`",
+        false => "build a new commit from the present data",
+    };
+    format!("{text}\nremedy: this commit wrote nothing; {remedy}")
 }
 
 /// Returns a suggested fix, or `None` if the error message is sufficient.
@@ -122,6 +153,22 @@ mod tests {
         assert_eq!(exit_status(&refused(ErrorReason::EntryNotFound).context("reading")), 4);
         assert_eq!(exit_status(&refused(ErrorReason::RoomNotFound)), 1);
         assert_eq!(exit_status(&anyhow::anyhow!("no token")), 1);
+    }
+
+    #[test]
+    fn failed_condition_of_a_commit_prints_the_present_revision_and_value() {
+        let explained = |metadata: &[(&'static str, &str)]| {
+            let error = ApiError::new(ErrorReason::ConditionFailed, "differs");
+            let error = metadata.iter().fold(error, |error, (key, value)| error.with(key, value));
+            explain(&ClientError::from(to_session_frame_status(&error.into())).into())
+        };
+        let expected = "error: Aborted: differs\nreason: CONDITION_FAILED\nrevision: 7\nvalue: lobby\n\
+                        remedy: this commit wrote nothing; build a new commit from the present data";
+        assert_eq!(explained(&[("index", "0"), ("revision", "7"), ("value", "bG9iYnk=")]), expected);
+        assert!(explained(&[("index", "0"), ("value", "/wA=")]).contains("\nvalue in base64: /wA=\n"));
+        assert!(explained(&[("index", "0"), ("delivery", "STALE")]).contains("\ndelivery: STALE\n"));
+        let single_write = explained(&[("revision", "7")]);
+        assert!(single_write.contains("CONDITION_FAILED\nremedy: read the entry again"), "{single_write}");
     }
 
     #[test]

@@ -32,6 +32,13 @@ fn message_is_printed_with_its_durability_and_text_body() {
 }
 
 #[test]
+fn json_has_the_commit_revision_only_for_an_event_of_a_commit() {
+    let event = message(b"hi", v1::Lane::Durable);
+    assert_eq!(json_of(event.clone()).get("commit_revision"), None);
+    assert_eq!(json_of(v1::Event { commit_revision: 9, ..event })["commit_revision"], 9);
+}
+
+#[test]
 fn binary_message_body_is_printed_as_base64() {
     let printed = json_of(message(&[0xff, 0], v1::Lane::Durable));
     assert_eq!((&printed["body"], &printed["encoding"]), (&json!("/wA="), &json!("base64")));

@@ -1,0 +1,48 @@
+//! Reads the conditions in a commit file: those of the whole commit, and those of single writes to the state.
+
+use anyhow::Result;
+use conclave_proto::v1;
+
+use super::field::Field;
+
+pub fn commit_condition(condition: &Field<'_>) -> Result<v1::CommitCondition> {
+    use v1::commit_condition::Kind;
+    let kind = condition.one_of([
+        ("entry", |field| entry_revision(field).map(Kind::Entry)),
+        ("unchanged", |field| unchanged_prefix(field).map(Kind::Unchanged)),
+        ("delivery", |field| current_delivery(field).map(Kind::Delivery)),
+        ("document", |field| document_revision(field).map(Kind::Document)),
+        ("etag", |field| field.required().map(Kind::Etag)),
+    ])?;
+    Ok(v1::CommitCondition { kind: Some(kind) })
+}
+
+pub fn entry_condition(condition: &Field<'_>) -> Result<v1::EntryCondition> {
+    use v1::entry_condition::Kind;
+    let kind = condition.one_of([
+        ("revision", |field| field.revision().map(Kind::Revision)),
+        ("absent", |field| field.required().map(Kind::Absent)),
+        ("unchanged", |field| unchanged_prefix(field).map(Kind::Unchanged)),
+    ])?;
+    Ok(v1::EntryCondition { kind: Some(kind) })
+}
+
+fn entry_revision(entry: &Field<'_>) -> Result<v1::EntryRevision> {
+    let [name, revision] = entry.fields(["name", "revision"])?;
+    Ok(v1::EntryRevision { name: name.required()?, revision: revision.revision()? })
+}
+
+fn unchanged_prefix(unchanged: &Field<'_>) -> Result<v1::UnchangedPrefix> {
+    let [prefix, since_revision] = unchanged.fields(["prefix", "sinceRevision"])?;
+    Ok(v1::UnchangedPrefix { prefix: prefix.or_default()?, since_revision: since_revision.revision()? })
+}
+
+fn current_delivery(delivery: &Field<'_>) -> Result<v1::CurrentDelivery> {
+    let [parent, id] = delivery.fields(["parent", "id"])?;
+    Ok(v1::CurrentDelivery { parent: parent.required()?, id: Some(id.delivery_id()?) })
+}
+
+fn document_revision(document: &Field<'_>) -> Result<v1::DocumentRevision> {
+    let [name, revision] = document.fields(["name", "revision"])?;
+    Ok(v1::DocumentRevision { name: name.required()?, revision: revision.revision()? })
+}
