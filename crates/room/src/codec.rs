@@ -325,6 +325,24 @@ mod tests {
         }
     }
 
+    /// Only the stored outcome of a commit is long enough to need a length prefix of several bytes.
+    #[test]
+    fn length_prefix_grows_for_content_as_long_as_the_outcome_of_a_commit() {
+        for length in [0, 127, 128, 16_383, 16_384] {
+            let content: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
+            let (mut writer, mut expected) = (Writer::default(), Writer::default());
+            writer.u8(9);
+            let range = writer.with_length(|writer| {
+                writer.rest(&content);
+                Ok(())
+            });
+            assert_eq!(writer.written(&range.unwrap()), content);
+            expected.u8(9);
+            expected.bytes(&content);
+            assert_eq!(writer, expected);
+        }
+    }
+
     #[test]
     fn varint_over_64_bits_fails_to_decode() {
         let mut reader = Reader::inner(Bytes::from_static(&[0xff; 11]), "test");

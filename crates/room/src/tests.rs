@@ -4,6 +4,7 @@ mod audit;
 mod harness;
 
 mod changes;
+mod commits;
 mod documents;
 mod entries;
 mod former_documents;

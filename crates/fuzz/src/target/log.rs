@@ -1,13 +1,17 @@
 //! Fuzzes log entry decoding. Any bytes must either fail to decode, or give commands that survive a round trip.
 
 use bytes::Bytes;
-use conclave_room::operation::{AddToEntry, DeleteEntry, DeleteRoom, PushUpdate, PutEntry, SendItems, UpdateRoom};
-use conclave_room::{Command, EntryCondition, EntryWrite, ItemOptions, Operation, Origin, SessionFrame};
+use conclave_room::operation::{
+    AddToEntry, Commit, DeleteEntry, DeleteRoom, PushUpdate, PutEntry, SendItems, UpdateRoom,
+};
+use conclave_room::{
+    Command, CommitCondition, EntryCondition, EntryWrite, ItemOptions, Operation, Origin, SessionFrame,
+};
 use conclave_room_wire::log::{decode_batch, encode_batch};
 use conclave_types::limits::SLOTS;
 use conclave_types::{
-    AddedClocks, AttachmentNumber, RequiredClock, Revision, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp,
-    UpdateClocks, YjsClient,
+    AddedClocks, AttachmentNumber, DeliveryId, RequiredClock, Revision, RoomNumber, RoomUid, Sequence, SessionId, Slot,
+    Timestamp, UpdateClocks, YjsClient,
 };
 
 use super::{Outcome, Target};
@@ -73,6 +77,32 @@ fn origin(random: &mut Random) -> Origin {
 
 fn operation(random: &mut Random) -> Operation {
     let room = room(random);
+    if random.once_in(6) { commit(random, room) } else { single_operation(random, room) }
+}
+
+fn commit(random: &mut Random, room: RoomUid) -> Operation {
+    let digest = Bytes::from(vec![random.byte(); random.below(2) * 16]);
+    let conditions = (0..random.below(4)).map(|_| commit_condition(random)).collect();
+    let writes = (0..random.below(6)).map(|_| single_operation(random, room)).filter(Commit::allows).collect();
+    Commit { room, digest, conditions, writes }.into()
+}
+
+fn commit_condition(random: &mut Random) -> CommitCondition {
+    let number = random.below(1_000) as u64;
+    let revision = Revision(number);
+    match random.below(5) {
+        0 => CommitCondition::Entry { key: "game/phase".parse().expect("a key"), revision },
+        1 => CommitCondition::Unchanged { prefix: "game/".parse().expect("a prefix"), since: revision },
+        2 => CommitCondition::Delivery {
+            queue: "q".parse().expect("a name"),
+            delivery: DeliveryId { item: number, attempt: 1 },
+        },
+        3 => CommitCondition::Document { path: "notes/day".parse().expect("a path"), revision },
+        _ => CommitCondition::Etag(number),
+    }
+}
+
+fn single_operation(random: &mut Random, room: RoomUid) -> Operation {
     match random.below(5) {
         0 => Operation::PushUpdate(PushUpdate {
             room,

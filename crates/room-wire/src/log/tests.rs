@@ -1,5 +1,6 @@
 //! Tests that log entries round-trip, match the generated protobuf types, and keep the same encoding across releases.
 
+mod commits;
 mod strategies;
 
 use conclave_proto::internal::v1 as wire;

@@ -143,7 +143,7 @@ proptest! {
             KEYS.document_clock(room, document, client), KEYS.document_change(room, revision),
             KEYS.document_changes(room), KEYS.deleted_document_marker_key(room, document), KEYS.message_log(room),
             KEYS.document_version(room, document, revision),
-            KEYS.message(room, revision),
+            KEYS.message(room, revision), KEYS.commit_summary(room), KEYS.commit(room, revision),
             KEYS.room_labels(room), KEYS.session(room, session), KEYS.stored_outcomes_key(room, session, item),
             KEYS.queue_directory(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
             KEYS.ready(room, queue, 9, item), KEYS.in_flight(room, queue, item), KEYS.acked(room, queue, item),
@@ -167,10 +167,11 @@ proptest! {
     }
 
     #[test]
-    fn message_change_and_update_keys_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
+    fn commit_message_change_and_update_keys_sort_by_revision(room in uid(), number: u32, a: u64, b: u64) {
         let document = DocumentNumber(number);
         type Make = fn(RoomUid, DocumentNumber, Revision) -> (Vec<u8>, Range<Vec<u8>>);
-        let kinds: [Make; 4] = [
+        let kinds: [Make; 5] = [
+            |room, _, at| (KEYS.commit(room, at), KEYS.commits_ending_after(room, at)),
             |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_after(room, at)),
             |room, _, at| (KEYS.message(room, at), KEYS.messages_after(room, at)),
             |room, _, at| (KEYS.document_change(room, at), KEYS.path_change_key_range_after(room, at)),
@@ -369,4 +370,12 @@ fn encoding_of_state_keys_is_stable() {
         KEYS.due(Timestamp(8), &Due::Entries(room)),
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 12]
     );
+}
+
+#[test]
+fn encoding_of_commit_keys_is_stable() {
+    let room = RoomUid { slot: Slot(0x0102), number: RoomNumber(7) };
+    let of_room = |rest: &[u8]| [&[0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7][..], rest].concat();
+    assert_eq!(KEYS.commit_summary(room), of_room(&[0x03]));
+    assert_eq!(KEYS.commit(room, Revision(6)), of_room(&[0x04, 0, 0, 0, 0, 0, 0, 0, 6]));
 }

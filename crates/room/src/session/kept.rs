@@ -107,7 +107,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::Refusal;
+    use crate::{Committed, Refusal};
 
     #[test]
     fn session_outcomes_encoding_is_stable() {
@@ -117,6 +117,21 @@ mod tests {
         open.push(Sequence(7), &sent).unwrap();
         open.push(Sequence(9), &unknown).unwrap();
         assert_eq!(&open.encode()[..], [1, 7, 3, 4, 3, 8, 2, 3, 6, 6, 4]);
+        assert_eq!(CurrentEntryOutcomes::decode(open.encode()), Ok(open));
+    }
+
+    #[test]
+    fn long_outcome_of_a_commit_and_its_neighbours_are_found_before_and_after_encoding() {
+        let posted = |revision| Outcome::Posted { revision: Revision(revision) };
+        let results = (2..=101).map(posted).collect();
+        let long = Outcome::Committed(Committed { first_revision: Revision(2), revision: Revision(101), results });
+        let outcomes = [(Sequence(1), posted(1)), (Sequence(2), long), (Sequence(3), posted(102))];
+        let mut open = CurrentEntryOutcomes::default();
+        outcomes.iter().for_each(|(sequence, outcome)| open.push(*sequence, outcome).unwrap());
+        assert!(open.find(Sequence(2)).unwrap().len() > 127);
+        for (sequence, outcome) in outcomes {
+            assert_eq!(open.find(sequence).map(stored_outcome::decode), Some(Ok(outcome)));
+        }
         assert_eq!(CurrentEntryOutcomes::decode(open.encode()), Ok(open));
     }
 

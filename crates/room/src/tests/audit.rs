@@ -1,5 +1,6 @@
 //! Checks the invariants that a shard's tables must satisfy after every log entry.
 
+mod commits;
 mod entries;
 mod queues;
 
@@ -25,6 +26,7 @@ use crate::room::{RoomHeader, RoomState};
 use crate::session::{CurrentEntryOutcomes, SessionRecord, StoredOutcomeRange};
 use crate::state::ShardHeader;
 
+use commits::CommitTables;
 use entries::EntryTables;
 use queues::QueueTables;
 
@@ -49,6 +51,7 @@ struct Seen {
     logs: BTreeMap<RoomUid, MessageLogSummary>,
     messages: BTreeMap<RoomUid, Vec<(Revision, MessageRecord)>>,
     entries: BTreeMap<RoomUid, EntryTables>,
+    commits: BTreeMap<RoomUid, CommitTables>,
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
@@ -73,6 +76,9 @@ pub(super) fn audit(tables: &MemoryTables) {
         audit_queues(&seen, *room, header);
         audit_documents(&seen, *room, header);
         audit_message_log(&seen, *room, header, seen_clock);
+        if let Some(commits) = seen.commits.get(room) {
+            commits.audit(header.revision);
+        }
         if let Some(entries) = seen.entries.get(room) {
             entries.audit(tables, &keys, *room, header.revision, seen_clock);
         }
@@ -268,6 +274,8 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
         if header.state == RoomState::Active {
             seen.active.insert(room, header);
         }
+    } else if tag == Tag::CommitSummary as u8 || tag == Tag::Commit as u8 {
+        seen.commits.entry(room).or_default().collect_record(tag, key, value);
     } else if (0x20..0x30).contains(&tag) {
         collect_document_record(seen, keys, room, key, value);
     } else if tag == Tag::MessageLogSummary as u8 {

@@ -1,6 +1,7 @@
 //! Test harness: one shard over in-memory tables, with helpers to build commands and to inspect outcomes and effects.
 
 mod commands;
+mod commits;
 mod entries;
 
 use std::cell::Cell;
@@ -18,6 +19,7 @@ use crate::{
 };
 
 pub(super) use commands::*;
+pub(super) use commits::*;
 pub(super) use entries::*;
 
 pub(super) const GROUP: GroupId = GroupId(1);

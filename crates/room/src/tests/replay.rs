@@ -14,6 +14,7 @@ use conclave_types::{DocumentNumber, Revision, RoomNumber, RoomUid, Sequence, Se
 use proptest::prelude::*;
 
 use super::audit::audit;
+use super::commits::properties::history_with_commits;
 use super::entry_model::state_operation;
 use super::harness::*;
 use super::rooms::set_room;
@@ -177,6 +178,15 @@ fn state_steps() -> impl Strategy<Value = Vec<Step>> {
     prop::collection::vec((operation, wait, any::<bool>(), any::<bool>()), 1..60).prop_map(|steps| {
         let steps = std::iter::once((create_room("room"), 0, false, false)).chain(steps);
         steps.map(|(operation, wait, entry, batch)| (operation.into(), wait, entry, batch, Local::Nothing)).collect()
+    })
+}
+
+/// Generates commits and other operations on one room, with short waits.
+fn commit_steps() -> impl Strategy<Value = Vec<Step>> {
+    let split = (prop_oneof![3 => Just(0), 1 => 1..500u64], any::<bool>(), any::<bool>());
+    (history_with_commits(), prop::collection::vec(split, 1..20)).prop_map(|(operations, splits)| {
+        let steps = operations.into_iter().zip(splits.into_iter().cycle());
+        steps.map(|(operation, (wait, entry, batch))| (operation.into(), wait, entry, batch, Local::Nothing)).collect()
     })
 }
 
@@ -422,6 +432,11 @@ proptest! {
 
     #[test]
     fn key_value_state_is_the_same_however_its_commands_are_split(steps in state_steps()) {
+        assert_same_state_for_any_split(&steps)?;
+    }
+
+    #[test]
+    fn state_is_the_same_however_commits_are_split_into_entries_and_batches(steps in commit_steps()) {
         assert_same_state_for_any_split(&steps)?;
     }
 

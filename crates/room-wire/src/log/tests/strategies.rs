@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use conclave_room::operation::{
-    AckDeliveries, AddToEntry, AttachSession, CancelItems, ConfigureQueue, CreateDocument, CreateRoom, CreateVersion,
-    DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems, MergedSends,
-    MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent, RenameDocument,
-    SendItems, UpdateRoom, UpdateStateLimits,
+    AckDeliveries, AddToEntry, AttachSession, CancelItems, Commit, ConfigureQueue, CreateDocument, CreateRoom,
+    CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems,
+    MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent,
+    RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, Command, Configure, ConsumerStreamEvent, EntryCondition, EntryWrite, ItemOptions, MessageRetention,
-    NotBefore, Operation, Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch,
+    Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EntryCondition, EntryWrite, ItemOptions,
+    MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch,
 };
 use conclave_types::limits::SLOTS;
 use conclave_types::{
@@ -341,14 +341,46 @@ fn any_key_value_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
-pub fn command() -> impl Strategy<Value = Command> {
-    let operation = prop_oneof![
+fn commit_condition() -> impl Strategy<Value = CommitCondition> {
+    let number = || prop_oneof![Just(0), any::<u64>()];
+    let revision = || number().prop_map(Revision);
+    prop_oneof![
+        ("[a-zä/ ]{1,200}", revision())
+            .prop_map(|(key, revision)| CommitCondition::Entry { key: key.parse().expect("a key"), revision }),
+        ("[a-z/]{0,9}", revision()).prop_map(|(prefix, since)| CommitCondition::Unchanged {
+            prefix: prefix.parse().expect("a prefix"),
+            since
+        }),
+        (queue(), number(), any::<u32>()).prop_map(|(queue, item, attempt)| CommitCondition::Delivery {
+            queue,
+            delivery: DeliveryId { item, attempt }
+        }),
+        (document(), revision()).prop_map(|(path, revision)| CommitCondition::Document { path, revision }),
+        number().prop_map(CommitCondition::Etag),
+    ]
+}
+
+/// Generates a commit. Its writes name arbitrary rooms, because the codec does not compare the rooms.
+fn commit() -> impl Strategy<Value = Commit> {
+    let writes = vec(operation_other_than_commit(), 0..10)
+        .prop_map(|operations| operations.into_iter().filter(Commit::allows).collect());
+    (uid(), vec(any::<u8>(), 0..33), vec(commit_condition(), 0..6), writes)
+        .prop_map(|(room, digest, conditions, writes)| Commit { room, digest: digest.into(), conditions, writes })
+}
+
+pub fn operation_other_than_commit() -> impl Strategy<Value = Operation> {
+    prop_oneof![
         any_room_operation(),
         any_queue_operation(),
         any_queue_maintenance_operation(),
         any_document_operation(),
         any_key_value_operation()
-    ];
+    ]
+    .boxed()
+}
+
+pub fn command() -> impl Strategy<Value = Command> {
+    let operation = prop_oneof![5 => operation_other_than_commit(), 1 => commit().prop_map(Operation::from)];
     (origin(), operation).prop_map(|(origin, operation)| Command { origin, operation })
 }
 

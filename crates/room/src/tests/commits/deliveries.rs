@@ -1,0 +1,88 @@
+//! Tests that a commit is refused unless every delivery that it acknowledges or nacks is in flight.
+
+use super::{assert_refused, prepared_room};
+use crate::tests::harness::*;
+use crate::{Operation, Refusal};
+
+/// Builds a write that ends the given deliveries.
+type Settle = fn(&[(u64, u32)]) -> Operation;
+
+const SETTLING_WRITES: [Settle; 4] = [ack, reject, |of| nack(of, None), |of| release(of, None)];
+
+/// Asserts that each kind of ack and nack of the deliveries refuses a commit in which it is the second write.
+#[track_caller]
+fn assert_settling_is_refused(shard: &mut Shard, deliveries: &[(u64, u32)], refusal: Refusal) {
+    for settle in SETTLING_WRITES {
+        let writes = [put_entry("result", "1"), settle(deliveries), send(&["next"])];
+        assert_refused(shard, commit(writes), write_refused(1, refusal));
+    }
+}
+
+#[test]
+fn delivery_whose_lease_expired_refuses_the_commit_before_and_after_the_timer_runs() {
+    let mut shard = prepared_room();
+    shard.wait(MINUTE);
+    for item in [1, 4] {
+        assert_settling_is_refused(&mut shard, &[(item, 1)], Refusal::DeliveryStale { index: 0 });
+    }
+    shard.advance();
+    for item in [1, 4] {
+        assert_settling_is_refused(&mut shard, &[(item, 1)], Refusal::DeliveryStale { index: 0 });
+    }
+}
+
+#[test]
+fn only_the_newest_delivery_of_a_redelivered_item_can_be_committed() {
+    let mut shard = prepared_room();
+    shard.run(nack(&[(4, 1)], None));
+    assert_eq!(ids(&shard.lease(1)), [(4, 2)]);
+    assert_settling_is_refused(&mut shard, &[(1, 1), (4, 1)], Refusal::DeliveryStale { index: 1 });
+    assert_eq!(shard.run(commit([ack(&[(1, 1), (4, 2)])])), committed(14, 14, [settled(2, 14)]));
+}
+
+#[test]
+fn delivery_that_was_already_acknowledged_refuses_the_commit() {
+    let mut shard = prepared_room();
+    shard.run(ack(&[(2, 1)]));
+    assert_settling_is_refused(&mut shard, &[(1, 1), (4, 1), (2, 1)], Refusal::DeliveryAlreadyDone { index: 2 });
+}
+
+#[test]
+fn delivery_that_the_queue_never_issued_refuses_the_commit() {
+    let mut shard = prepared_room();
+    for unknown in [(0, 1), (2, 0), (2, 2), (3, 1), (99, 1)] {
+        assert_settling_is_refused(&mut shard, &[(1, 1), unknown], Refusal::DeliveryUnknown { index: 1 });
+    }
+}
+
+#[test]
+fn delivery_listed_twice_in_one_write_refuses_the_commit() {
+    let mut shard = prepared_room();
+    for item in [1, 4] {
+        let deliveries = [(item, 1), (2, 1), (item, 1)];
+        assert_settling_is_refused(&mut shard, &deliveries, Refusal::DeliveryAlreadyDone { index: 2 });
+    }
+}
+
+#[test]
+fn delivery_listed_in_two_writes_refuses_the_commit_at_the_second_write() {
+    let mut shard = prepared_room();
+    for delivery in [[(1, 1)], [(4, 1)]] {
+        for settle in SETTLING_WRITES {
+            let already_done = write_refused(1, Refusal::DeliveryAlreadyDone { index: 0 });
+            assert_refused(&mut shard, commit([ack(&delivery), settle(&delivery)]), already_done);
+            let stale = write_refused(1, Refusal::DeliveryStale { index: 0 });
+            assert_refused(&mut shard, commit([nack(&delivery, None), settle(&delivery)]), stale);
+        }
+    }
+}
+
+#[test]
+fn worker_that_repeats_its_commit_without_a_request_id_stores_its_result_once() {
+    let mut shard = prepared_room();
+    let work = commit([add_to_entry("done", 1), on("next", send(&["item"])), ack(&[(1, 1)])]);
+    let outcomes = shard.entry(vec![work.into(); 2]).outcomes;
+    assert_eq!(outcomes[0], committed(12, 14, [entry_added(12, 1), sent(1, 13), settled(1, 14)]));
+    assert_eq!(outcomes[1], write_refused(2, Refusal::DeliveryAlreadyDone { index: 0 }));
+    assert_eq!((shard.entry_value("done").as_deref(), shard.view("next").ready), (Some("1"), 1));
+}

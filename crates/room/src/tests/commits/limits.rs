@@ -1,0 +1,100 @@
+//! Tests commits to full queues, and the largest commits to a room at its limits.
+
+use conclave_types::limits::{MAX_COMMIT_WRITES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENTS_PER_ROOM};
+
+use super::assert_refused;
+use crate::codec::Record;
+use crate::document::changes::PathChangeSummary;
+use crate::keys::Keys;
+use crate::queue::send::MAX_DROPS;
+use crate::tests::audit::audit;
+use crate::tests::harness::*;
+use crate::{MessageRetention, Operation, Outcome, Overflow, Refusal, SettingsPatch, TableReads};
+
+const WRITES: u64 = MAX_COMMIT_WRITES as u64;
+
+fn dropping_above(max_items: u64) -> SettingsPatch {
+    SettingsPatch { max_items: Some(max_items), overflow: Some(Overflow::DropOldest), ..SettingsPatch::default() }
+}
+
+#[test]
+fn sends_of_one_commit_together_drop_no_more_items_than_a_single_send_may() {
+    const ITEMS: u64 = 600;
+    let (mut shard, queues) = (Shard::with_room(), ["a", "b", "c"]);
+    for queue in queues {
+        shard.entry(vec![on(queue, send(&["old"; 100])).into(); ITEMS as usize / 100]);
+        shard.run(on(queue, configure(dropping_above(1))));
+    }
+    let sends = commit(queues.map(|queue| on(queue, send(&["new"]))));
+    assert!(matches!(shard.run(sends.clone()), Outcome::Committed(_)));
+    let dropped = queues.map(|queue| shard.view(queue).totals.dropped);
+    assert_eq!(dropped, [ITEMS, MAX_DROPS as u64 - ITEMS, 0]);
+    audit(&shard.tables);
+
+    assert!(matches!(shard.run(sends), Outcome::Committed(_)));
+    assert_eq!(queues.map(|queue| shard.view(queue).ready), [1; 3], "the next commit has a new budget");
+}
+
+/// Returns a shard whose room has the most documents, a full list of document changes, and short lists of entry changes
+/// and messages. The queue `jobs` has the items from 1 to three times [`WRITES`] in flight.
+fn room_at_its_limits() -> Shard {
+    let mut shard = Shard::with_room();
+    shard.entry((0..MAX_DOCUMENTS_PER_ROOM).map(|number| create_document(&format!("d{number}")).into()).collect());
+    let summary = shard.tables.get(&Keys::new(GROUP).document_changes(ROOM)).unwrap().unwrap();
+    assert_eq!(PathChangeSummary::decode(summary).unwrap().count, MAX_DOCUMENT_CHANGES);
+    shard.run(limit_entries(WRITES));
+    shard.run(limit_changes(10));
+    shard.run(retain(MessageRetention { max_messages: 10, ..MessageRetention::default() }));
+    shard.run(on("full", make(dropping_above(10))));
+    for _ in 0..3 {
+        shard.run(send(&["item"; MAX_COMMIT_WRITES]));
+        assert_eq!(shard.lease(WRITES as u32).len(), MAX_COMMIT_WRITES);
+    }
+    shard
+}
+
+/// Asserts that a commit of the writes that `write` builds for the numbers 1 to [`WRITES`] takes one revision per write.
+#[track_caller]
+fn assert_largest_commit_succeeds(shard: &mut Shard, sequence: u64, write: impl Fn(u64) -> Operation) {
+    let before = shard.revision();
+    let outcome = shard.run(frame(sequence, 0, commit((1..=WRITES).map(write))));
+    let Outcome::Committed(committed) = outcome else { panic!("not committed: {outcome:?}") };
+    assert_eq!((committed.first_revision.0, committed.revision.0), (before + 1, before + WRITES));
+}
+
+/// The harness panics on a `TableError`, which would stop a replica.
+#[test]
+fn room_at_its_limits_applies_the_largest_commit_of_each_kind_of_write() {
+    let mut shard = room_at_its_limits();
+    let kinds: [fn(u64) -> Operation; 10] = [
+        |number| put_entry(&format!("k{number}"), "1"),
+        |number| add_to_entry(&format!("k{number}"), i64::MIN),
+        |number| delete_entry(&format!("k{number}")),
+        |_| on("full", send(&["item"; 8])),
+        |number| on(&format!("q{number}"), send(&["item"])),
+        |number| ack(&[(number, 1)]),
+        |number| nack(&[(WRITES + number, 1)], None),
+        |number| reject(&[(2 * WRITES + number, 1)]),
+        |_| post("m"),
+        |number| push(&format!("d{number}"), &[(1, 0, 1)]),
+    ];
+    for (sequence, write) in (1..).zip(kinds) {
+        assert_largest_commit_succeeds(&mut shard, sequence, write);
+    }
+    shard.wait(MINUTE);
+    shard.advance();
+    audit(&shard.tables);
+}
+
+#[test]
+fn commit_creates_documents_up_to_the_limit_while_the_list_of_document_changes_is_full() {
+    let mut shard = room_at_its_limits();
+    let create = |number| push(&format!("new{number}"), &[(1, 0, 1)]);
+    shard.entry((1..WRITES).map(|number| delete_document(&format!("d{number}")).into()).collect());
+    let refused = write_refused(WRITES as u32 - 1, Refusal::DocumentLimit);
+    assert_refused(&mut shard, commit((1..=WRITES).map(create)), refused);
+
+    shard.run(delete_document("d0"));
+    assert_largest_commit_succeeds(&mut shard, 1, create);
+    audit(&shard.tables);
+}

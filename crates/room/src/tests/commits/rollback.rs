@@ -1,0 +1,111 @@
+//! Tests that a refused write undoes all earlier writes of its commit, in storage and in the record cache.
+
+use conclave_types::Revision;
+
+use super::{assert_refused, outcome_of_every_kind, prepared_room, writes_of_every_kind};
+use crate::keys::{Due, Keys, Tag};
+use crate::tests::audit::audit;
+use crate::tests::harness::*;
+use crate::{Command, EntryCondition, Operation, Outcome, Overflow, Refusal, SettingsPatch, Warm};
+
+/// Returns writes that the prepared room refuses before, between and after [`writes_of_every_kind`].
+fn failing_writes() -> [(Operation, Refusal); 7] {
+    let absent = Refusal::EntryDiffers { revision: Revision(0) };
+    [
+        (only_if(EntryCondition::Present, put_entry("missing", "1")), absent),
+        (add_to_entry("text", 1), Refusal::NotAnInteger),
+        (only_if(EntryCondition::Present, delete_entry("missing")), absent),
+        (on("closed", send(&["a"])), Refusal::QueueClosed),
+        (ack(&[(99, 1)]), Refusal::DeliveryUnknown { index: 0 }),
+        (on("missing", nack(&[(1, 1)], None)), Refusal::QueueNotFound),
+        (push("missing", &[(1, 5, 6)]), Refusal::NeedSync),
+    ]
+}
+
+/// Returns a commit that makes writes of every kind and is then refused, together with its outcome.
+fn commit_refused_at_its_last_write() -> (Operation, Outcome) {
+    let mut writes = writes_of_every_kind();
+    let refused = write_refused(writes.len() as u32, Refusal::NotAnInteger);
+    writes.push(add_to_entry("text", 1));
+    (commit(writes), refused)
+}
+
+#[test]
+fn refusal_at_any_write_changes_nothing_and_a_later_commit_sees_none_of_the_undone_writes() {
+    let mut undisturbed = prepared_room();
+    let expected = undisturbed.entry(vec![commit(writes_of_every_kind()).into()]);
+    for index in 0..=writes_of_every_kind().len() {
+        for (failing, refusal) in failing_writes() {
+            let (mut shard, mut writes) = (prepared_room(), writes_of_every_kind());
+            writes.insert(index, failing);
+            assert_refused(&mut shard, commit(writes), write_refused(index as u32, refusal));
+            assert_eq!(shard.entry(vec![commit(writes_of_every_kind()).into()]), expected);
+            assert_eq!(shard.tables, undisturbed.tables);
+        }
+    }
+}
+
+#[test]
+fn records_first_read_by_a_refused_commit_are_cached_with_their_stored_values() {
+    let (mut shard, (refused, outcome)) = (prepared_room(), commit_refused_at_its_last_write());
+    shard.warm = Warm::default();
+    assert_refused(&mut shard, refused, outcome);
+    assert_eq!(shard.run(commit(writes_of_every_kind())), outcome_of_every_kind());
+    audit(&shard.tables);
+}
+
+#[test]
+fn refused_commit_does_not_affect_the_other_commands_of_its_log_entry() {
+    let mut others: Vec<Command> = writes_of_every_kind().into_iter().map(Into::into).collect();
+    others.extend([lease(9), advance(512)].map(Command::from));
+    let mut undisturbed = prepared_room();
+    let expected = undisturbed.entry(others.clone());
+    for index in 0..=others.len() {
+        // The commit makes the writes that the entry has not made yet, and changes again what the entry has changed.
+        let mut writes: Vec<_> = writes_of_every_kind().into_iter().skip(index).collect();
+        writes.extend([add_to_entry("count", 1), send(&["x"]), post("x"), push("notes", &[(2, 0, 1)])]);
+        let refused = write_refused(writes.len() as u32, Refusal::NotAnInteger);
+        writes.push(add_to_entry("text", 1));
+
+        let (mut shard, mut commands) = (prepared_room(), others.clone());
+        commands.insert(index, commit(writes).into());
+        let mut applied = shard.entry(commands);
+        assert_eq!(applied.outcomes.remove(index), refused);
+        assert_eq!(applied, expected);
+        assert_eq!(shard.tables, undisturbed.tables);
+    }
+}
+
+#[test]
+fn refused_commit_that_can_be_retried_stores_only_the_records_for_its_retry() {
+    let keys = Keys::new(GROUP);
+    let is_for_retries = |key: &Vec<u8>| {
+        let tag = keys.parse_room_data(key).map(|(tag, _)| tag);
+        key.starts_with(&keys.request(&[]))
+            || matches!(keys.parse_timer_key(key), Ok((_, Due::Request(_) | Due::Session(..))))
+            || tag.is_ok_and(|tag| tag == Tag::Session as u8 || tag == Tag::StoredOutcomes as u8)
+    };
+    let (refused, outcome) = commit_refused_at_its_last_write();
+    for command in [request("r1", refused.clone()), frame(1, 0, refused)] {
+        let mut shard = prepared_room();
+        let before = shard.tables.dump();
+        let applied = shard.entry(vec![command]);
+        assert_eq!((applied.outcomes, applied.effects), (vec![outcome.clone()], Vec::new()));
+        let mut after = shard.tables.dump();
+        after.retain(|key, _| !is_for_retries(key));
+        assert_eq!(after, before);
+        audit(&shard.tables);
+    }
+}
+
+#[test]
+fn refused_commit_restores_the_items_that_it_dropped_and_the_entry_changes_that_it_trimmed() {
+    let mut shard = Shard::with_room();
+    shard.run(make(SettingsPatch { max_items: Some(2), overflow: Some(Overflow::DropOldest), ..Default::default() }));
+    shard.run(send(&["a", "b"]));
+    shard.run(limit_changes(1));
+    shard.run(put_entry("text", "not a number"));
+    let writes = [send(&["c", "d"]), send(&["e"]), put_entry("a", "1"), put_entry("b", "1"), add_to_entry("text", 1)];
+    assert_refused(&mut shard, commit(writes), write_refused(4, Refusal::NotAnInteger));
+    assert_eq!(shard.lease(9).into_iter().map(|delivered| delivered.item).collect::<Vec<_>>(), ["a", "b"]);
+}
