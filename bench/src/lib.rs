@@ -8,6 +8,7 @@
 
 pub mod availability;
 pub mod bench;
+pub mod commit;
 pub mod curves;
 pub mod document;
 pub mod fan_out;

@@ -16,8 +16,8 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, curves, document, fan_out, idle, open_loop, receive, report, restart, send, stop, summary,
-    sustained, waiting,
+    RESULTS, availability, commit, curves, document, fan_out, idle, open_loop, receive, report, restart, send, stop,
+    summary, sustained, waiting,
 };
 
 const USAGE: &str = "\
@@ -38,6 +38,8 @@ cargo xtask bench [what]
   transfer   the host that leads is stopped: pause of writes, 12 times
   restart    a host with 1 GiB of state: from start to level with the others
   waiting    1,000,000 items waiting: how long a receive takes, and what is left on disk when nine of ten are acked
+  commit [cost] [typing]
+             commits of 1, 8 and 64 writes beside single writes; commits into a document in which ten editors type
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -69,12 +71,15 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let known = ["all", "idle", "one", "open", "send", "receive", "echo", "paper", "broadcast", "follow"];
-    let apart = ["summary", "curves", "failover", "transfer", "restart", "waiting", "sustained"];
+    let apart = ["summary", "curves", "failover", "transfer", "restart", "waiting", "commit", "sustained"];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
     }
     if what == "sustained" {
         return sustained::run(&std::env::args().skip(2).collect::<Vec<_>>()).await;
+    }
+    if what == "commit" {
+        return publish(what, &commit::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "summary" {
         println!("{}", summary::write(Path::new(RESULTS))?.display());
@@ -124,7 +129,12 @@ async fn run(what: &str) -> Result<()> {
         }
         _ => Vec::new(),
     });
-    let path = report::publish(Path::new(RESULTS), what, &rows)?;
+    publish(what, &rows)
+}
+
+/// Prints the rows of the benchmark `what`, and overwrites its result file.
+fn publish(what: &str, rows: &[Row]) -> Result<()> {
+    let path = report::publish(Path::new(RESULTS), what, rows)?;
     println!("\n{}\n{}", report::machine(), path.display());
     Ok(())
 }

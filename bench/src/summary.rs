@@ -10,13 +10,14 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. Benchmarks that are part of `all`, such as `send`, have
 /// no entry of their own.
-const RUNS: [(&str, &str); 12] = [
+const RUNS: [(&str, &str); 13] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
     ("rabbitmq", "Queues beside RabbitMQ"),
     ("yjs", "Documents beside Hocuspocus and y-websocket"),
     ("etcd", "Key-value state beside etcd"),
+    ("commit", "Commits"),
     ("failover", "The leader's host is killed"),
     ("transfer", "The leader's host is stopped"),
     ("restart", "A host restarts"),

@@ -8,9 +8,10 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 12] = [
+const RUNS: [&str; 13] = [
     "all",
     "curves",
+    "commit",
     "yjs",
     "nats",
     "nats sustained",

@@ -1,0 +1,34 @@
+//! Measures commits: their cost beside single writes ([`cost`]), and their effect on people who type ([`typing`]).
+
+mod cost;
+mod cost_rows;
+mod shared_document;
+mod typing;
+mod writer;
+
+use anyhow::{Result, ensure};
+
+use crate::bench::Bench;
+use crate::report::Row;
+
+/// Names by which the command line selects workloads.
+const GROUPS: [&str; 2] = ["cost", "typing"];
+
+/// Runs the named groups of workloads on a new cluster, or all groups if `groups` is empty.
+pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
+    for group in groups {
+        ensure!(GROUPS.contains(&group.as_str()), "there is no group `{group}`; the groups are {}", GROUPS.join(", "));
+    }
+    let is_selected = |name: &str| groups.is_empty() || groups.iter().any(|group| group == name);
+    let bench = Bench::start().await?;
+    bench.cluster.wait_for_latest_feature_level().await?;
+    let mut rows = Vec::new();
+    // Typing runs first, so that the RocksDB compactions that follow the other group do not add to its latencies.
+    if is_selected("typing") {
+        rows.extend(typing::run(&bench).await?);
+    }
+    if is_selected("cost") {
+        rows.extend(cost_rows::build(&cost::measure(&bench).await?));
+    }
+    Ok(rows)
+}
