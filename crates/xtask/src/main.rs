@@ -51,6 +51,7 @@ cargo xtask <task>
   mutations             plant seven bugs, one at a time, and check that the suites catch each
   torture [--minutes N] [--seed S]
                         inject random faults for N minutes and write a report
+  chain [--items N]     pass N items through three stages of workers while processes are killed, and write a report
   sim [--seeds FROM..TO] [--minutes M] [--seed N] [--mutations] [--expiries N]
                         simulate many seeds and write a report; --seed prints the timeline of one; --mutations counts
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed
@@ -62,6 +63,7 @@ cargo xtask <task>
   bench [what]          build, then run the load generator; arguments go to it
   bench nats, bench rabbitmq, bench yjs [group…], bench etcd [group…]
                         build or install that system, then compare Conclave with it
+  bench commit [group…] compare commits with single writes, and commit into a document in which editors type
   bench sustained [work] [--long]
                         send batches for minutes and report the longest call; `bench nats sustained` compares with NATS
   bench everything      run all benchmarks; about three hours
@@ -101,6 +103,7 @@ fn run() -> Result<ExitCode> {
         "damage" => reports::damage(&prepared(Purpose::Faults)?, &rest),
         "mutations" => mutations::run(&prepared(Purpose::Faults)?),
         "torture" => reports::torture(&prepared(Purpose::Faults)?, &rest),
+        "chain" => reports::chain(&prepared(Purpose::Build)?, &rest),
         "fuzz" => reports::fuzz(&prepared(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared(Purpose::Build)?, &rest),
         "ci" => checks::check(&prepared(Purpose::Build)?),

@@ -79,6 +79,29 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
+/// Default number of items in a run of the worker chain.
+const CHAIN_ITEMS: u64 = 100_000;
+/// Time limit of a run of the worker chain: a fixed part, and a part for each item. Both are above the test's own
+/// limits, so that a test that is too slow can still print its logs.
+const AROUND_CHAIN: Duration = Duration::from_secs(300);
+const EACH_CHAIN_ITEM: Duration = Duration::from_millis(5);
+
+/// `cargo xtask chain --items N`
+pub fn chain(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+    let items = number("--items", CHAIN_ITEMS, arguments)?;
+    let run = LongTestRunOptions {
+        title: "chain",
+        needs_product: true,
+        package: SUITES,
+        target: "commits",
+        test: "chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed",
+        environment: vec![("CONCLAVE_CHAIN_ITEMS", items.to_string())],
+        limit: AROUND_CHAIN + EACH_CHAIN_ITEM * u32::try_from(items)?,
+        command: format!("cargo xtask chain --items {items}"),
+    };
+    long_run::run(cargo, &run)
+}
+
 /// Default length of a fuzz run in minutes, for all targets together.
 const FUZZ_MINUTES: u64 = 10;
 /// Time that a fuzz run may take beyond its requested duration. The run needs this time to finish each fuzz target's
