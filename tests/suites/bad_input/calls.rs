@@ -1,5 +1,6 @@
 //! Invalid calls with one mistake each: unary calls, and calls that open a stream.
 
+pub mod commits;
 pub mod documents;
 mod from_frame;
 mod limits;
@@ -111,6 +112,7 @@ pub fn table(place: &Fixture) -> Vec<Call> {
     all.extend(participants::others());
     all.extend(queues::table());
     all.extend(state::table());
+    all.extend(commits::table());
     all.extend(state_scopes::table(place));
     all.extend(scopes::matrix(place));
     all.extend(scopes::queues(place));

@@ -1,5 +1,6 @@
 //! Bad-input cases that take more than one step.
 
+mod commits;
 mod never_reads;
 mod poison;
 mod presence;
@@ -43,6 +44,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
     all.extend(subscriptions::all(place));
     all.extend(room_limits::all(place));
     all.extend(state::all(place));
+    all.extend(commits::all(place));
     all.extend(never_reads::all(place));
     all
 }

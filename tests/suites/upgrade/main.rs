@@ -2,6 +2,7 @@
 //!
 //! `cargo xtask released` builds the released version once. Without that binary, the tests are skipped.
 
+mod commit;
 mod every_method;
 mod mixed;
 mod state;
@@ -100,6 +101,7 @@ async fn upgrade(site: &mut Site) -> Result<()> {
     })
     .await?;
     state::check_state_works(&client, "rooms/before").await.context("state after the upgrade")?;
+    commit::check_commit_works(&client, "rooms/before").await.context("a commit after the upgrade")?;
     tokio::time::sleep(MIXED_FOR).await;
     let history = workload.finish().await?;
     let verdict = verify_history(&history, &Demand::new(HOSTS as u64 * OPERATIONS_A_STEP));

@@ -22,7 +22,7 @@ use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, ONE_HOST, PATIENCE};
 
 const NOTES: &str = "rooms/lab/documents/notes/plan";
-const TEXT: &str = "text";
+pub const TEXT: &str = "text";
 
 fn push_request(document: &str, update: impl Into<Bytes>) -> v1::PushUpdateRequest {
     v1::PushUpdateRequest { name: document.into(), update: update.into(), ..Default::default() }
@@ -30,7 +30,7 @@ fn push_request(document: &str, update: impl Into<Bytes>) -> v1::PushUpdateReque
 
 impl Caller {
     /// Pushes an update and returns the room's revision after it.
-    async fn push(&self, document: &str, update: impl Into<Bytes>) -> Result<u64, Status> {
+    pub async fn push(&self, document: &str, update: impl Into<Bytes>) -> Result<u64, Status> {
         let request = self.request(push_request(document, update));
         Ok(self.documents().push_update(request).await?.into_inner().revision)
     }
@@ -51,13 +51,13 @@ impl Caller {
     }
 
     /// Reads the whole document into a new client-side Yjs replica.
-    async fn read_document(&self, document: &str) -> Replica {
+    pub async fn read_document(&self, document: &str) -> Replica {
         let mut replica = replica(u32::MAX.into());
         self.sync_replica(document, &mut replica).await;
         replica
     }
 
-    async fn describe(&self, document: &str) -> Result<v1::DescribeDocumentResponse, Status> {
+    pub async fn describe(&self, document: &str) -> Result<v1::DescribeDocumentResponse, Status> {
         let request = v1::DescribeDocumentRequest { name: document.into(), ..Default::default() };
         Ok(self.documents().describe_document(self.request(request)).await?.into_inner())
     }
@@ -79,7 +79,7 @@ impl Caller {
         Ok(self.documents().rename_document(self.request(request)).await?.into_inner().revision)
     }
 
-    async fn delete_document(&self, document: &str) -> Result<u64, Status> {
+    pub async fn delete_document(&self, document: &str) -> Result<u64, Status> {
         let request = v1::DeleteDocumentRequest { name: document.into(), ..Default::default() };
         Ok(self.documents().delete_document(self.request(request)).await?.into_inner().revision)
     }
@@ -135,7 +135,7 @@ impl Opened {
     }
 }
 
-fn replica(client: u64) -> Replica {
+pub fn replica(client: u64) -> Replica {
     Replica::new(YjsClient(client))
 }
 

@@ -8,6 +8,7 @@ mod broken;
 mod calls;
 mod claims;
 mod cluster;
+mod commits;
 mod documents;
 mod feeds;
 mod leadership;

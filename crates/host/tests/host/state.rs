@@ -6,12 +6,12 @@ mod history;
 mod limits;
 mod listing;
 mod methods;
-mod requests;
+pub mod requests;
 mod retries;
 mod room_topic;
 mod scopes;
 mod snapshots;
-mod watcher;
+pub mod watcher;
 mod watching;
 
 use bytes::Bytes;
@@ -28,11 +28,11 @@ use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, eventually};
 const LAB: &str = "rooms/lab";
 
 /// Starts one host that serves state and has the room [`LAB`].
-async fn with_lab() -> (Cluster, Caller) {
+pub async fn with_lab() -> (Cluster, Caller) {
     with_lab_on(ONE_HOST).await
 }
 
-async fn with_lab_on(config: ClusterConfig) -> (Cluster, Caller) {
+pub async fn with_lab_on(config: ClusterConfig) -> (Cluster, Caller) {
     let hosts = config.hosts;
     let cluster = Cluster::start(config).await;
     for host in 0..hosts {
@@ -48,7 +48,7 @@ async fn wait_for_latest_feature_level(cluster: &Cluster, host: usize) {
 }
 
 /// Returns a caller whose only permission is `state` for these keys. A trailing `*` makes a key a prefix.
-async fn caller_limited_to(cluster: &Cluster, writable: &[&str], read_only: &[&str]) -> Caller {
+pub async fn caller_limited_to(cluster: &Cluster, writable: &[&str], read_only: &[&str]) -> Caller {
     let writable = writable.iter().map(|key| GrantedPath { pattern: (*key).into(), read_only: false });
     let read_only = read_only.iter().map(|key| GrantedPath { pattern: (*key).into(), read_only: true });
     let rights = Rights { state: PathRights::Paths(writable.chain(read_only).collect()), ..Rights::default() };
@@ -83,14 +83,14 @@ state_requests! {
 }
 
 /// Sends a request as a session frame, and returns its response.
-async fn send_frame<R: Framed>(session: &mut Stream, sequence: u64, request: R) -> R::Response {
+pub async fn send_frame<R: Framed>(session: &mut Stream, sequence: u64, request: R) -> R::Response {
     session.ask(sequence, request.into_body());
     let reply = session.reply(sequence).await;
     R::response_of(reply.clone()).unwrap_or_else(|| panic!("{} was answered with {reply:?}", R::METHOD.name))
 }
 
 /// Puts a value, and returns the entry's new revision.
-async fn write(caller: &Caller, key: &str, value: impl Into<Bytes>) -> u64 {
+pub async fn write(caller: &Caller, key: &str, value: impl Into<Bytes>) -> u64 {
     requests::put(key, value).send(caller).await.unwrap().revision
 }
 
@@ -104,7 +104,7 @@ async fn write_each(caller: &Caller, keys: impl IntoIterator<Item: AsRef<str>>, 
 }
 
 /// Returns the entry of a key, or `None` if it is absent.
-async fn read(caller: &Caller, key: &str) -> Option<v1::Entry> {
+pub async fn read(caller: &Caller, key: &str) -> Option<v1::Entry> {
     match requests::get(key).send(caller).await {
         Ok(response) => Some(response.entry.expect("an entry that was found")),
         Err(status) if reason(&status) == ErrorReason::EntryNotFound => None,

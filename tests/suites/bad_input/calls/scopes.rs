@@ -7,6 +7,7 @@ use conclave_auth::{
 };
 use conclave_proto::v1::{OpenDocumentRequest, PushUpdateRequest, Topic};
 
+use super::commits::{COMMIT, commit};
 use super::documents::{
     DELETE_DOCUMENT, DESCRIBE, LIST_DOCUMENTS, OPEN, PUSH, RENAME, SEND_AWARENESS, awareness, delete, describe, list,
     open, push, rename,
@@ -202,6 +203,7 @@ pub fn strangers(place: &Fixture) -> Vec<Call> {
         call("list who is in another room", LIST_PARTICIPANTS, participants::list(ROOM), this_room()),
         call("watch who is in another room", WATCH_PARTICIPANTS, participants::watch(ROOM), this_room()),
         state::as_call(state::mistake("put with a token of another room", state::put(ROOM, "key", ""), this_room())),
+        call("commit with a token of another room", COMMIT, commit(ROOM, [], []), this_room()),
         call("watch entries with a token of another room", WATCH_ENTRIES, state::watch(ROOM, "", ""), this_room()),
     ]
     .map(|call| call.by(As::Authorization(bearer.clone())))

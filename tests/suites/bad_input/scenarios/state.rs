@@ -32,13 +32,13 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
 }
 
 /// Creates a room, and opens a session in it.
-async fn session_in_new_room(place: &Fixture, room: &str) -> Result<Session> {
+pub async fn session_in_new_room(place: &Fixture, room: &str) -> Result<Session> {
     make_room(&place.client, room).await?;
     Ok(Session::open(&place.client, room).await?)
 }
 
 /// Checks that a request gets the expected error both as a unary call and as a frame of the session.
-async fn check_refused<R>(place: &Fixture, session: &Session, request: R, expected: &Expected) -> Result<()>
+pub async fn check_refused<R>(place: &Fixture, session: &Session, request: R, expected: &Expected) -> Result<()>
 where
     R: Framed<Response: FromResponse> + Clone,
 {

@@ -134,6 +134,29 @@ fn events_of_one_revision_are_not_split_by_the_byte_limit() {
 }
 
 #[test]
+fn events_of_one_commit_are_not_split_by_the_byte_limit_even_if_some_are_filtered_out() {
+    let hub = Hub::default();
+    let join = || hub.join(ROOM, Channel::Messages, Listener::Anonymous, Arc::default());
+    let (unfiltered, filtered) = (join(), join());
+    let in_commit = |(revision, commit_revision)| {
+        let mut event = event(revision, None, Audience::All);
+        Arc::get_mut(&mut event).expect("not shared yet").commit_revision = Revision(commit_revision);
+        event
+    };
+    let events = [(1, 0), (2, 5), (3, 5), (4, 5), (5, 5), (6, 7), (7, 7), (8, 0)];
+    hub.publish(ROOM, Channel::Messages, events.map(in_commit));
+    let batches = |mut listening: ListenerHandle, hidden: &[u64]| {
+        let (mut batches, mut taken) = (Vec::<Vec<u64>>::new(), Vec::new());
+        while listening.take(1, |event| !hidden.contains(&event.revision.0), &mut taken) == Taken::Some {
+            batches.push(taken.drain(..).map(|event| event.revision.0).collect());
+        }
+        batches
+    };
+    assert_eq!(batches(unfiltered, &[]), [vec![1], vec![2, 3, 4, 5], vec![6, 7], vec![8]]);
+    assert_eq!(batches(filtered, &[3, 5, 6]), [vec![1], vec![2, 4], vec![7], vec![8]]);
+}
+
+#[test]
 fn deleting_a_document_ends_all_its_subscriptions_including_the_deleters_own() {
     let hub = Hub::default();
     let session = SessionId([1; 16]);

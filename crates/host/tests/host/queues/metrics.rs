@@ -7,6 +7,8 @@ use tokio::net::TcpStream;
 
 use super::*;
 use crate::calls::{AckResult, refusal};
+use crate::commits::requests;
+use crate::state::with_lab;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -86,4 +88,23 @@ async fn queue_metrics_count_sends_deliveries_acks_and_nacks() {
     assert_eq!(waits.await.unwrap().unwrap().len(), 1);
     let page = wait_for_metrics_with_gauges(&cluster, shard, [0, 0, 0]).await;
     assert_eq!(["sent", "delivered"].map(|what| figures(&page, &format!("items_{what}_total"))[shard]), [6, 7]);
+}
+
+#[tokio::test]
+async fn queue_metrics_count_the_sends_acks_and_nacks_of_a_commit_unless_it_is_refused() {
+    let (cluster, ada) = with_lab().await;
+    ada.send(batch(JOBS, vec![item("a"), item("b"), item("c")])).await.unwrap();
+    let leased: Vec<_> = ada.receive(receive_request_with_max_items(JOBS, 3)).await.unwrap().iter().map(id).collect();
+    let writes = [
+        requests::send(OTHER, &["d", "e", "f", "g"]),
+        requests::ack(JOBS, &leased[..2]),
+        requests::nack(JOBS, &leased[2..]),
+    ];
+    ada.commit(requests::commit(writes.clone())).await.unwrap();
+    // The second commit fails at its acknowledgement, which undoes its send.
+    assert_eq!(refusal(ada.commit(requests::commit(writes)).await), v1::ErrorReason::ConditionFailed);
+
+    let (page, shard) = (page(&cluster).await, usize::from(cluster.shard_of("lab").0));
+    let counters = ["sent", "acked", "given_back"].map(|what| figures(&page, &format!("items_{what}_total"))[shard]);
+    assert_eq!(counters, [7, 2, 1], "{page}");
 }

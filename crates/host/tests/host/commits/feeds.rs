@@ -1,0 +1,165 @@
+//! Tests that each stream and subscription sends all its events of one commit in one batch.
+
+mod history;
+mod reader;
+
+use conclave_proto::methods::Framed;
+use conclave_proto::v1;
+use conclave_proto::v1::server_frame::Body;
+use conclave_proto::v1::watch_entries_response::Body as WatchBody;
+
+use super::LAB;
+use super::requests::{commit, post, put};
+use crate::cluster::{Cluster, THREE_HOSTS};
+use crate::state::requests::{self, watch};
+use crate::state::watcher::Watcher;
+use crate::state::{with_lab, with_lab_on};
+
+use history::{History, LARGE_BYTES, SHOWN, put_hidden, put_shown};
+use reader::{Batch, Feed, Reader};
+
+const ROOM_FEEDS: [Feed; 4] =
+    [Feed::WatchRoom, Feed::WatchRoomMessages, Feed::WatchRoomWithLimitedToken, Feed::SubscribeToRoom];
+const ENTRY_AND_MESSAGE_FEEDS: [Feed; 3] = [Feed::WatchEntries, Feed::SubscribeToEntries, Feed::FollowMessages];
+
+/// Checks that a reader that resumes from the cursor of any of the batches gets exactly the later events.
+async fn check_resuming_after_each_batch(cluster: &Cluster, history: &History, feed: Feed, batches: &[Batch]) {
+    for Batch { cursor, .. } in batches {
+        history.check(feed, *cursor, &Reader::open(cluster, feed, *cursor).await.until_live().await);
+    }
+}
+
+/// Checks the batches of readers that start after all commits were made, and that resume on the same leader.
+async fn check_catching_up(feeds: &[Feed]) {
+    let (cluster, ada) = with_lab().await;
+    let mut history = History::with_document(&ada).await;
+    history.make_oversized_commits(&ada).await;
+    for &feed in feeds {
+        let batches = Reader::open(&cluster, feed, history.start).await.until_live().await;
+        history.check(feed, history.start, &batches);
+        assert!(batches.len() >= 3, "{feed:?} sent only {} batches", batches.len());
+        check_resuming_after_each_batch(&cluster, &history, feed, &batches).await;
+    }
+}
+
+/// Checks the batches of readers that are live before the first commit, and that resume on a new leader.
+async fn check_live_and_on_a_new_leader(feeds: &[Feed]) {
+    let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
+    let mut history = History::with_document(&ada).await;
+    let mut readers = Vec::new();
+    for &feed in feeds {
+        let mut reader = Reader::open(&cluster, feed, history.start).await;
+        assert!(reader.until_live().await.is_empty());
+        readers.push((feed, reader));
+    }
+    history.make_oversized_commits(&ada).await;
+    let mut received = Vec::new();
+    for (feed, mut reader) in readers {
+        let batches = reader.until_revision(history.last_revision(feed)).await;
+        history.check(feed, history.start, &batches);
+        received.push((feed, batches));
+    }
+
+    let (leader, term) = cluster.leader("lab").await;
+    cluster.kill(leader).await;
+    cluster.next_leader("lab", term).await;
+    cluster.retry_on_current_leader("lab", "ada", async |ada| ada.get_room("lab").await).await.1.unwrap();
+    for (feed, batches) in received {
+        check_resuming_after_each_batch(&cluster, &history, feed, &batches).await;
+    }
+}
+
+#[tokio::test]
+async fn room_watchers_that_catch_up_get_whole_commits_and_can_resume_after_any_batch() {
+    check_catching_up(&ROOM_FEEDS).await;
+}
+
+#[tokio::test]
+async fn entry_and_message_readers_that_catch_up_get_whole_commits_and_can_resume_after_any_batch() {
+    check_catching_up(&ENTRY_AND_MESSAGE_FEEDS).await;
+}
+
+#[tokio::test]
+async fn document_reader_that_catches_up_gets_whole_commits_and_can_resume_after_any_batch() {
+    check_catching_up(&[Feed::OpenDocument]).await;
+}
+
+#[tokio::test]
+async fn live_room_watchers_get_whole_commits_and_can_resume_on_a_new_leader() {
+    check_live_and_on_a_new_leader(&ROOM_FEEDS).await;
+}
+
+#[tokio::test]
+async fn live_entry_and_message_readers_get_whole_commits_and_can_resume_on_a_new_leader() {
+    check_live_and_on_a_new_leader(&ENTRY_AND_MESSAGE_FEEDS).await;
+}
+
+#[tokio::test]
+async fn live_document_reader_gets_whole_commits_and_can_resume_on_a_new_leader() {
+    check_live_and_on_a_new_leader(&[Feed::OpenDocument]).await;
+}
+
+#[tokio::test]
+async fn page_of_entry_changes_exceeds_its_size_to_end_with_a_whole_commit() {
+    let (_cluster, ada) = with_lab().await;
+    let mut history = History::with_document(&ada).await;
+    history.make_oversized_commits(&ada).await;
+    for page_size in [1, 7, 100, 256] {
+        let mut request = v1::ListEntryChangesRequest { page_size, ..requests::history(SHOWN) };
+        let mut pages = Vec::new();
+        while pages.is_empty() || !request.page_token.is_empty() {
+            let page = ada.state().list_entry_changes(ada.request(request.clone())).await.unwrap().into_inner();
+            // A page has a token instead of a cursor, so take the revision with which its last commit ends.
+            let cursor = page.events.last().map_or(0, |last| last.revision.max(last.commit_revision));
+            pages.push(Batch { cursor, events: page.events });
+            request.page_token = page.next_page_token;
+        }
+        history.check(Feed::WatchEntries, history.start, &pages);
+        assert!(pages.len() > 1, "all changes came in one page of size {page_size}");
+    }
+}
+
+#[tokio::test]
+async fn commits_made_during_a_snapshot_follow_it_whole() {
+    let (cluster, ada) = with_lab().await;
+    // These entries exceed all transport buffers, so the host cannot finish the snapshot until the watcher reads on.
+    for number in 0..50 {
+        ada.commit(commit([put_shown(2 * number, 128 << 10), put_shown(2 * number + 1, 128 << 10)])).await.unwrap();
+    }
+    let bob = cluster.caller_at_leader("lab", "bob").await;
+    let mut watcher = Watcher::open(&bob, watch(SHOWN, 0)).await.unwrap();
+    let (revision, first_part) = watcher.snapshot_part().await;
+    let mut history = History::starting_at(revision);
+    for _ in 0..3 {
+        let writes = (0..4).flat_map(|number| [put_shown(number, LARGE_BYTES), put_hidden()]);
+        history.commit(&ada, writes.collect()).await;
+    }
+
+    watcher.complete_snapshot(revision, first_part).await;
+    let mut batches = Vec::new();
+    while let WatchBody::EventBatch(batch) = watcher.next().await.unwrap() {
+        batches.push(Batch { cursor: watcher.cursor, events: batch.events().unwrap() });
+    }
+    history.check(Feed::WatchEntries, revision, &batches);
+    check_resuming_after_each_batch(&cluster, &history, Feed::WatchEntries, &batches).await;
+}
+
+#[tokio::test]
+async fn session_gets_the_entry_changes_of_its_own_commit_in_one_batch_before_the_reply() {
+    let (_cluster, ada) = with_lab().await;
+    let mut session = ada.begin("lab").await.unwrap();
+    let topics = vec![v1::Topic::State.into(), v1::Topic::Messages.into()];
+    let subscribe = v1::Subscribe { resource: LAB.into(), topics, ..Default::default() };
+    session.ask_for_subscription(1, 1, v1::client_frame::Body::Subscribe(subscribe));
+    assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
+    let Body::Live(live) = session.reply(0).await else { panic!("expected the `Live` marker") };
+
+    let large = vec![b'v'; 64 << 10];
+    session.ask(2, commit([put("state/a", large.clone()), put("state/b", large), post("", "own")]).into_body());
+    let frame = session.next().await.unwrap();
+    let Some(Body::EventBatch(batch)) = frame.body else { panic!("expected events before the reply") };
+    let events: Vec<_> = batch.events().unwrap().iter().map(|event| (event.revision, event.commit_revision)).collect();
+    let last = live.revision + 3;
+    assert_eq!((events, frame.revision), (vec![(last - 2, last), (last - 1, last)], last));
+    assert!(matches!(session.reply(2).await, Body::Commit(response) if response.revision == last));
+}

@@ -1,0 +1,159 @@
+//! Makes commits that do not fit the usual batches of a feed, and checks the batches that a reader gets for them.
+
+use conclave_proto::v1;
+use conclave_proto::v1::commit_write::Kind as Write;
+use conclave_proto::v1::event::Kind;
+
+use super::reader::{Batch, Feed};
+use crate::calls::Caller;
+use crate::commits::NOTES;
+use crate::commits::requests::{binary_update, commit, post, push, put, send};
+
+/// Prefix of the entries that the feeds with a filter show.
+pub const SHOWN: &str = "shown/";
+/// Size of a value, message or update of which three exceed the usual batch size of 64 KiB.
+pub const LARGE_BYTES: usize = 24 << 10;
+/// Size at which a feed splits an update into several events.
+const PART_BYTES: usize = 256 << 10;
+
+/// What an event is about, in as much detail as the filters of the feeds need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Subject {
+    ShownEntry,
+    HiddenEntry,
+    Message,
+    Document,
+    Queue,
+}
+
+/// The properties of an event that the tests compare.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct EventSummary {
+    revision: u64,
+    commit_revision: u64,
+    subject: Subject,
+}
+
+/// The events that the commits of a test must cause.
+pub struct History {
+    /// The room's revision before the first commit.
+    pub start: u64,
+    events: Vec<EventSummary>,
+}
+
+impl History {
+    pub fn starting_at(start: u64) -> History {
+        History { start, events: Vec::new() }
+    }
+
+    /// Creates the document [`NOTES`], and starts the history after it.
+    ///
+    /// A host keeps a document's single updates until it compacts the document for the second time. The first update
+    /// prevents that second compaction, because it is more than twice as large as all later updates together.
+    pub async fn with_document(ada: &Caller) -> History {
+        History::starting_at(ada.push(NOTES, binary_update(1, 1_100 << 10)).await.unwrap())
+    }
+
+    /// Makes a commit in which each write takes one revision, and records its events.
+    pub async fn commit(&mut self, ada: &Caller, writes: Vec<Write>) {
+        let response = ada.commit(commit(writes.clone())).await.unwrap();
+        assert_eq!(response.revision + 1 - response.first_revision, writes.len() as u64);
+        let commit_revision = if writes.len() > 1 { response.revision } else { 0 };
+        for (revision, write) in (response.first_revision..).zip(writes) {
+            let (subject, count) = match write {
+                Write::PutEntry(put) => (subject_of_entry(&put.name), 1),
+                Write::PostMessage(_) => (Subject::Message, 1),
+                Write::PushUpdate(push) => (Subject::Document, push.update.len().div_ceil(PART_BYTES)),
+                Write::SendItems(_) => (Subject::Queue, 1),
+                other => panic!("the tests of feeds do not use {other:?}"),
+            };
+            self.events.extend(vec![EventSummary { revision, commit_revision, subject }; count]);
+        }
+    }
+
+    /// Makes commits at which a feed reaches each of its limits for a batch.
+    pub async fn make_oversized_commits(&mut self, ada: &Caller) {
+        // A feed reads 256 events from storage at once. With or without a filter, the third commit crosses that number.
+        for _ in 0..3 {
+            let write = |number| if number % 6 == 5 { put_hidden() } else { put_shown(number, 1) };
+            self.commit(ada, (0..120).map(write).collect()).await;
+        }
+        for _ in 0..3 {
+            self.commit(ada, vec![post("", "short"); 100]).await;
+        }
+        // These commits exceed 64 KiB for each kind of data. Each has its own queue, because a feed that catches up
+        // sends only the latest counts of a queue.
+        for round in 1..=2 {
+            let mut writes = Vec::new();
+            for number in 0..4 {
+                let update = push(NOTES, binary_update(10 * round + number, LARGE_BYTES));
+                writes.extend([
+                    put_shown(number, LARGE_BYTES),
+                    post("", vec![b'm'; LARGE_BYTES]),
+                    update,
+                    put_hidden(),
+                ]);
+            }
+            writes.push(send(&format!("queues/round-{round}"), &["job"]));
+            self.commit(ada, writes).await;
+        }
+        let [split, small] = [(30, PART_BYTES + 1_024), (31, 1)].map(|(client, bytes)| binary_update(client, bytes));
+        let writes = vec![put_shown(0, 1), push(NOTES, split), post("", "short"), push(NOTES, small), put_shown(1, 1)];
+        self.commit(ada, writes).await;
+        for single in [put_shown(0, 1), post("", "short"), push(NOTES, binary_update(32, 1))] {
+            self.commit(ada, vec![single]).await;
+        }
+    }
+
+    /// Returns the revision of the last event that the feed shows.
+    pub fn last_revision(&self, feed: Feed) -> u64 {
+        self.events.iter().rfind(|event| feed.shows(event.subject)).expect("the feed shows an event").revision
+    }
+
+    /// Asserts that the batches hold exactly the feed's events after the revision `after`, that no commit is split, and
+    /// that each cursor covers the commits of its batch.
+    pub fn check(&self, feed: Feed, after: u64, batches: &[Batch]) {
+        let mut expected: &[EventSummary] = &self.events_after(feed, after);
+        for Batch { cursor, events } in batches {
+            let found: Vec<_> = events.iter().map(summary).collect();
+            let place = format!("{feed:?} after revision {after}, in the batch with cursor {cursor}");
+            let (due, rest) = expected.split_at(found.len().min(expected.len()));
+            assert_eq!(found, due, "{place}");
+            expected = rest;
+            if let Some(last) = found.last() {
+                let end = last.revision.max(last.commit_revision);
+                assert!(rest.first().is_none_or(|next| next.revision > end), "{place}: commit {end} is split");
+                assert!(*cursor >= end, "{place}: the cursor is before revision {end}, which the batch completes");
+            }
+            assert!(rest.first().is_none_or(|next| next.revision > *cursor), "{place}: the cursor skips events");
+        }
+        assert!(expected.is_empty(), "{feed:?} after revision {after} lacks {expected:?}");
+    }
+
+    fn events_after(&self, feed: Feed, after: u64) -> Vec<EventSummary> {
+        self.events.iter().filter(|event| event.revision > after && feed.shows(event.subject)).copied().collect()
+    }
+}
+
+pub fn put_shown(number: u64, value_bytes: usize) -> Write {
+    put(&format!("state/{SHOWN}{number:03}"), vec![b'v'; value_bytes])
+}
+
+pub fn put_hidden() -> Write {
+    put("state/hidden", "value")
+}
+
+fn subject_of_entry(name: &str) -> Subject {
+    if name.contains(SHOWN) { Subject::ShownEntry } else { Subject::HiddenEntry }
+}
+
+fn summary(event: &v1::Event) -> EventSummary {
+    let subject = match &event.kind {
+        Some(Kind::EntryChange(change)) => subject_of_entry(&change.key),
+        Some(Kind::Message(_)) => Subject::Message,
+        Some(Kind::DocumentUpdate(update)) if !update.state => Subject::Document,
+        Some(Kind::QueueChange(_)) => Subject::Queue,
+        _ => panic!("the event at revision {} is of a kind that no commit of the test causes", event.revision),
+    };
+    EventSummary { revision: event.revision, commit_revision: event.commit_revision, subject }
+}

@@ -1,0 +1,91 @@
+//! Tests that a repeated commit takes effect once, and gets its first result.
+
+use conclave_proto::v1::{self, ErrorReason};
+
+use super::requests::{ack, add, commit_if, entry_at, post, push, put, send};
+use super::{JOBS, NOTES, assert_failed_at};
+use crate::calls::{Caller, refusal};
+use crate::cluster::THREE_HOSTS;
+use crate::documents::{TEXT, replica};
+use crate::state::{read, send_frame, with_lab, with_lab_on, write};
+
+/// Yjs client id of the commits' updates. A room recognises copies of deleted documents only by ids from 1,000.
+const WORKER: u64 = 7_000;
+
+/// Returns a commit whose condition and acknowledgement succeed only once. It creates the entry and document `name`.
+async fn commit_that_succeeds_once(ada: &Caller, name: &str) -> v1::CommitRequest {
+    let (entry, document) = (format!("state/{name}"), format!("documents/{name}"));
+    let writes = [
+        ack(JOBS, &[ada.new_delivery().await]),
+        add(&entry, 1),
+        send("queues/next", &["job"]),
+        post("", "finished"),
+        push(&document, replica(WORKER).insert(TEXT, 0, "report").unwrap()),
+    ];
+    commit_if([entry_at(&entry, 0)], writes)
+}
+
+fn with_id(request_id: &str, request: v1::CommitRequest) -> v1::CommitRequest {
+    v1::CommitRequest { request_id: request_id.into(), ..request }
+}
+
+#[tokio::test]
+async fn repeated_call_and_frame_get_their_first_results_also_on_a_new_leader() {
+    let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
+    let call = with_id("once", commit_that_succeeds_once(&ada, "by-call").await);
+    let frame = commit_that_succeeds_once(&ada, "by-frame").await;
+    let mut session = ada.begin("lab").await.unwrap();
+    let first = (ada.commit(call.clone()).await.unwrap(), send_frame(&mut session, 1, frame.clone()).await);
+    let mut session = ada.resume("lab", session.token(), 1).await.unwrap();
+    assert_eq!((ada.commit(call.clone()).await.unwrap(), send_frame(&mut session, 1, frame.clone()).await), first);
+
+    let (leader, term) = cluster.leader("lab").await;
+    cluster.kill(leader).await;
+    cluster.next_leader("lab", term).await;
+    let resume = async |ada: &Caller| ada.resume("lab", session.token(), 1).await;
+    let (ada, resumed) = cluster.retry_on_current_leader("lab", "ada", resume).await;
+    assert_eq!((ada.commit(call).await.unwrap(), send_frame(&mut resumed.unwrap(), 1, frame).await), first);
+    assert_eq!(ada.room_revision().await, first.1.revision, "a retry changed the room");
+}
+
+#[tokio::test]
+async fn repeated_call_gets_its_first_result_although_its_document_was_deleted() {
+    let (_cluster, ada) = with_lab().await;
+    let request = with_id("once", commit_that_succeeds_once(&ada, "notes").await);
+    let first = ada.commit(request.clone()).await.unwrap();
+    ada.delete_document(NOTES).await.unwrap();
+
+    assert_eq!(ada.commit(request.clone()).await.unwrap(), first);
+    assert_eq!(refusal(ada.describe(NOTES).await), ErrorReason::DocumentNotFound);
+    // A new commit with the same update is refused, because the update is a copy of the deleted document.
+    let only_update = v1::CommitRequest { conditions: Vec::new(), writes: request.writes[4..].to_vec(), ..request };
+    let result = ada.commit(with_id("another", only_update)).await;
+    assert_failed_at(result, ErrorReason::DocumentNotFound, "writes[0].push_update");
+}
+
+#[tokio::test]
+async fn resent_frame_gets_its_first_result_although_its_document_was_deleted() {
+    let (_cluster, ada) = with_lab().await;
+    let request = commit_that_succeeds_once(&ada, "notes").await;
+    let mut session = ada.begin("lab").await.unwrap();
+    let first = send_frame(&mut session, 1, request.clone()).await;
+    ada.delete_document(NOTES).await.unwrap();
+
+    let mut resumed = ada.resume("lab", session.token(), 1).await.unwrap();
+    assert_eq!(send_frame(&mut resumed, 1, request).await, first);
+    assert_eq!(refusal(ada.describe(NOTES).await), ErrorReason::DocumentNotFound);
+}
+
+#[tokio::test]
+async fn retry_of_a_refused_commit_is_refused_although_its_condition_now_holds() {
+    let (_cluster, ada) = with_lab().await;
+    let next = write(&ada, "lock", "bob").await + 1;
+    let request = with_id("once", commit_if([entry_at("state/lock", next)], [put("state/result", "42")]));
+    let first =
+        assert_failed_at(ada.commit(request.clone()).await, ErrorReason::ConditionFailed, "conditions[0].entry");
+    assert_eq!(write(&ada, "lock", "ada").await, next);
+
+    let again = assert_failed_at(ada.commit(request).await, ErrorReason::ConditionFailed, "conditions[0].entry");
+    assert_eq!((&again["revision"], again.get("value")), (&first["revision"], None));
+    assert_eq!(read(&ada, "result").await, None);
+}
