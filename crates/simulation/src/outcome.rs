@@ -81,7 +81,7 @@ pub struct Outcome {
     pub faults: BTreeMap<String, u64>,
     /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
-    /// Counts of the events of key-value state, such as expired entries.
+    /// Counts of the events of key-value state and of commits, such as expired entries and lost leases.
     #[serde(default)]
     pub state_events: BTreeMap<String, u64>,
     /// Digest of everything that was sent between nodes.
@@ -132,7 +132,7 @@ impl Outcome {
         for (kind, outcomes) in &tally.operations {
             self.operations.insert((*kind).to_owned(), [outcomes.ok, outcomes.refused, outcomes.unknown]);
         }
-        for event in Tally::STATE_EVENTS {
+        for event in Tally::state_and_commit_events() {
             self.state_events.insert(event.to_owned(), tally.sights.get(event).copied().unwrap_or_default());
         }
         self.history = Some(history);

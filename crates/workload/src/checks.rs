@@ -12,6 +12,7 @@
 mod acknowledged;
 #[cfg(test)]
 mod builder;
+mod commits;
 mod dead_letters;
 mod delays;
 mod deliveries;
@@ -62,7 +63,7 @@ pub enum Verdict {
 type Check = fn(&History, usize) -> Vec<String>;
 
 /// All invariants, with their names and check functions.
-pub const INVARIANTS: [(&str, Check); 22] = [
+pub const INVARIANTS: [(&str, Check); 29] = [
     ("revisions agree with real time", order::check_real_time_order),
     ("one revision for each change", order::unique),
     ("acknowledged messages are in the log", acknowledged::messages),
@@ -85,6 +86,25 @@ pub const INVARIANTS: [(&str, Check); 22] = [
     ("a condition fails only if it does not hold", state::conditions::check),
     ("watchers get each change of an entry once", state::watchers::check),
     ("an expired entry is gone for all readers at once", state::expiry::check),
+    ("a commit takes effect completely or leaves no trace", |history, room| {
+        commits::run(history, room, commits::effects::check)
+    }),
+    ("each commit has its own consecutive revisions", |history, room| {
+        commits::run(history, room, commits::replies::check_revision_ranges)
+    }),
+    ("a repeated commit returns the same revisions", |history, room| {
+        commits::run(history, room, commits::replies::check_repeats)
+    }),
+    ("readers see all or nothing of a commit", |history, room| commits::run(history, room, commits::readers::check)),
+    ("watchers get each commit once, in one batch", |history, room| {
+        commits::run(history, room, commits::watchers::check)
+    }),
+    ("a worker that lost its lease cannot commit", |history, room| {
+        commits::run(history, room, commits::workers::check_leases)
+    }),
+    ("each acknowledged item has one result", |history, room| {
+        commits::run(history, room, commits::workers::check_results)
+    }),
 ];
 
 /// Checks a run's history. `demand` is the minimum activity required for the run to pass.

@@ -4,6 +4,7 @@
 //! Times are microseconds since the start of the run, on one monotonic clock. A history is saved as the serde JSON of
 //! these types (see `tests/README.md`), so that other tools can check it too.
 
+mod commit;
 mod queue;
 mod rare_call;
 mod state;
@@ -16,6 +17,10 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+pub use commit::{
+    Commit, CommitEnding, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, Listing,
+    WatchMethod, WatchedBatch, WorkerDelivery, result_key,
+};
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
 };
@@ -46,6 +51,8 @@ pub struct History {
     pub consumptions: Vec<Consumption>,
     #[serde(default)]
     pub watches: Vec<Watch>,
+    #[serde(default)]
+    pub commits: CommitHistory,
     pub faults: Vec<Fault>,
     /// The final state of each room.
     pub endings: Vec<Ending>,
@@ -269,6 +276,7 @@ impl History {
             transcripts: Vec::new(),
             consumptions: Vec::new(),
             watches: Vec::new(),
+            commits: CommitHistory::default(),
             faults: Vec::new(),
             endings: Vec::new(),
         }

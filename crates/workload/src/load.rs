@@ -1,5 +1,5 @@
 //! The workload of every fault test: writers, consumers, editors, readers, log subscribers and users of key-value
-//! state in several rooms.
+//! state in several rooms, and users of commits in one more room.
 //!
 //! Each of these clients is an *actor*: a task that a timer wakes at a fixed interval. One wake-up is called a *turn*.
 //! On each turn the actor makes one request or a small burst of requests, and records the outcome. A request without a
@@ -12,6 +12,7 @@
 
 mod actor;
 mod batch;
+mod commits;
 mod consumer;
 mod delivery_actions;
 mod editor;
@@ -117,6 +118,7 @@ impl Workload {
         let mut workload = Workload::prepare(clients, load, queues::rules()).await?;
         let first = workload.clients.first().context("a load needs a client")?;
         create(first, RARE_ROOM).await?;
+        commits::create_room_and_queue(first).await?;
         for room in &workload.load.rooms {
             queues::create_options_queue(first, &format!("rooms/{room}")).await?;
         }
@@ -131,6 +133,7 @@ impl Workload {
         for room in 0..workload.load.rooms.len() {
             workload.start_state_actors(room, &stopped);
         }
+        commits::start_actors(&mut workload);
         Ok(workload)
     }
 

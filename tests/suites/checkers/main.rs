@@ -4,6 +4,7 @@
 //! Also checks that every guarantee in `docs/guarantees.md` names an existing test.
 
 mod falsify;
+mod falsify_commits;
 mod falsify_state;
 
 use std::path::Path;
@@ -21,8 +22,8 @@ const ROOMS: usize = 2;
 /// Minimum number of operations of each kind that the history must contain. The test load performs this many within a
 /// few seconds.
 const OPERATIONS: u64 = 40;
-/// Required number of events of each kind in key-value state, such as expiries and snapshots after gaps.
-const STATE_EVENTS: u64 = 2;
+/// Required number of events of each kind around state and commits, such as expiries and lost leases.
+const RARE_EVENTS: u64 = 2;
 
 /// Runs the load on a cluster without faults and returns the history.
 async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> {
@@ -33,8 +34,8 @@ async fn record_history_without_faults(clients: Vec<Client>) -> Result<History> 
         let tally = recorder.tally();
         let lacking = demand.missing_operations(&tally);
         ensure!(lacking.is_empty(), "{lacking:?}");
-        for event in Tally::STATE_EVENTS {
-            ensure!(tally.sights.get(event).is_some_and(|count| *count >= STATE_EVENTS), "too rare: {event}");
+        for event in Tally::state_and_commit_events() {
+            ensure!(tally.sights.get(event).is_some_and(|count| *count >= RARE_EVENTS), "too rare: {event}");
         }
         Ok(())
     })
@@ -59,7 +60,7 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
             let verdict = verify_history(&falsified, &demand);
             ensure!(matches!(verdict, Verdict::Violations(..)), "not caught: {what}");
         }
-        for (what, invariant, falsify) in falsify_state::ALL {
+        for (what, invariant, falsify) in falsify_state::ALL.into_iter().chain(falsify_commits::ALL) {
             let mut falsified = history.clone();
             falsify(&mut falsified).with_context(|| format!("the run has nothing to falsify: {what}"))?;
             let found = violations(&falsified);

@@ -11,8 +11,8 @@ use conclave_workload::history::RareCall;
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
-/// A sweep with at least this many seeds must cover every fault kind and every event of key-value state. A smaller one
-/// may miss some by chance.
+/// A sweep with at least this many seeds must cover every fault kind and every event of key-value state and of commits.
+/// A smaller one may miss some by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
 /// Additional operations that a sweep must cover. They are not in `RareCall::KINDS`, and a single run need not perform
 /// them.
@@ -100,7 +100,7 @@ impl Summary {
         if self.seeds >= SEEDS_FOR_ALL_KINDS {
             let kinds = Kind::ALL.iter().filter(|kind| !self.faults.contains_key(kind.name()));
             missing.extend(kinds.map(|kind| format!("no fault of kind {:?}", kind.name())));
-            for event in Tally::STATE_EVENTS {
+            for event in Tally::state_and_commit_events() {
                 if self.state_events.get(event).copied().unwrap_or_default() == 0 {
                     missing.push(format!("no {event}"));
                 }
@@ -152,7 +152,7 @@ impl fmt::Display for Summary {
         let faults: Vec<String> = self.faults.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
         writeln!(f, "faults: {}", faults.join(", "))?;
         let events: Vec<String> = self.state_events.iter().map(|(event, count)| format!("{event} {count}")).collect();
-        writeln!(f, "state: {}", events.join(", "))?;
+        writeln!(f, "state and commits: {}", events.join(", "))?;
         let operations = self
             .operations
             .iter()
@@ -173,7 +173,7 @@ mod tests {
     fn outcome(seed: u64, finding: Finding) -> Outcome {
         let plan = Plan::new(seed, Duration::from_secs(60), None);
         let operations = operations().map(|kind| (kind.to_owned(), [1, 0, 0])).collect();
-        let state_events = Tally::STATE_EVENTS.into_iter().map(|event| (event.to_owned(), 1)).collect();
+        let state_events = Tally::state_and_commit_events().map(|event| (event.to_owned(), 1)).collect();
         Outcome { finding, operations, state_events, ..Outcome::new(&plan) }
     }
 

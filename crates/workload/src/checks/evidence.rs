@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use super::commits::counts;
 use crate::history::{Answer, Call, ChangeKind, DeadLetterReason, History, Operation, Outcome, RareOutcome};
 
 /// Outcome counts for one kind of operation.
@@ -49,7 +50,7 @@ impl Demand {
 
     /// Less frequent operations. Each must be acknowledged a twentieth as often as `Demand::operations` requires for
     /// the common ones.
-    pub const RARE: [&str; 6] = ["post again", "nack", "reject", "extend", "put entry", "get entry"];
+    pub const RARE: [&str; 7] = ["post again", "nack", "reject", "extend", "put entry", "get entry", counts::COMMIT];
 
     /// Queue events that a run must observe. To pass, a run needs at least `Demand::operations / 20` of each event.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
@@ -95,7 +96,8 @@ impl Demand {
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.missing_operations(tally);
         let rare = self.operations.div_ceil(20);
-        let events = Demand::OBSERVED_EVENTS.into_iter().chain(Demand::OBSERVED_STATE_EVENTS);
+        let events =
+            Demand::OBSERVED_EVENTS.into_iter().chain(Demand::OBSERVED_STATE_EVENTS).chain([counts::WATCHED_BATCH]);
         for (sight, wanted) in events.map(|sight| (sight, rare)).chain([(LARGE, self.large_items)]) {
             let seen = tally.sights.get(sight).copied().unwrap_or_default();
             if seen < wanted {
@@ -110,6 +112,9 @@ impl Demand {
         }
         if tally.total_fault_count() < self.faults_in_all {
             missing.push(format!("{} faults happened, wanted are {}", tally.total_fault_count(), self.faults_in_all));
+        }
+        if history.commits.ending.is_none() && !history.commits.commits.is_empty() {
+            missing.push("the room of the commits was not read back".to_owned());
         }
         let without = |what: &str, room: usize| format!("room {room} was not read back: {what}");
         for room in 0..history.rooms.len() {
@@ -129,6 +134,14 @@ impl Demand {
 impl Tally {
     /// Names of all counted events of key-value state. A short run may lack some of them.
     pub const STATE_EVENTS: [&str; 4] = [WATCHED_CHANGE, EXPIRED_ENTRY, SNAPSHOT_AFTER_GAP, ENTRY_FOUND_GONE];
+
+    /// Names of all counted events around commits. A short run may lack some of them.
+    pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
+
+    /// Returns the names of the [`Tally::STATE_EVENTS`] and the [`Tally::COMMIT_EVENTS`].
+    pub fn state_and_commit_events() -> impl Iterator<Item = &'static str> {
+        Tally::STATE_EVENTS.into_iter().chain(Tally::COMMIT_EVENTS)
+    }
 
     pub fn of(history: &History) -> Tally {
         let mut tally = Tally::default();
@@ -150,6 +163,8 @@ impl Tally {
         }
         tally.see(history);
         tally.count_state_events(history);
+        tally.operations.insert(counts::COMMIT, counts::outcomes(&history.commits));
+        tally.sights.extend(counts::EVENTS.into_iter().zip(counts::events(&history.commits)));
         for fault in &history.faults {
             *tally.faults.entry(fault.kind.clone()).or_default() += 1;
         }
@@ -270,6 +285,15 @@ mod tests {
         let history = HistoryBuilder::begin().end();
         let missing = Demand::new(1).missing(&history, &Tally::of(&history));
         for what in ["put entry", "get entry", WATCHED_CHANGE, EXPIRED_ENTRY] {
+            assert!(missing.iter().any(|lacks| lacks.starts_with(what)), "{what}: {missing:?}");
+        }
+    }
+
+    #[test]
+    fn run_without_commits_is_not_enough_evidence() {
+        let history = HistoryBuilder::begin().end();
+        let missing = Demand::new(1).missing(&history, &Tally::of(&history));
+        for what in [counts::COMMIT, counts::WATCHED_BATCH] {
             assert!(missing.iter().any(|lacks| lacks.starts_with(what)), "{what}: {missing:?}");
         }
     }

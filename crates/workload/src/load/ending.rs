@@ -4,7 +4,8 @@
 //! drain the queues. Next, the phase reads each room's message log and documents, and lets each log subscriber catch
 //! up. Each document is read by the clients that kept it open during the run, and by new clients.
 //!
-//! The entries of the room's key-value state and their kept changes are read last.
+//! The entries of the room's key-value state and their kept changes are read last. The room of the commits is read
+//! after all other rooms.
 //!
 //! A write that timed out earlier may still be applied during this phase, and an entry may expire. The room's revision
 //! then changes, and the room is read again.
@@ -26,7 +27,7 @@ use super::listeners::Copy;
 use super::queues::{QUEUES, dead_letters};
 use super::recorder::Recorder;
 use super::reply::CallResult;
-use super::{DOCUMENTS, document_name, queue_name, state};
+use super::{DOCUMENTS, commits, document_name, queue_name, state};
 use crate::dice::Dice;
 use crate::history::{Answer, Call, DeadLetter, Delivery, DocumentCopy, Ending, Transcript};
 use crate::news::root_text_from_json;
@@ -64,6 +65,7 @@ pub async fn read(
         let entry_changes = entry_changes.with_context(|| format!("read the state of {name} back"))?;
         endings.push(Ending { left_in_queues, dead_letters, entry_changes, ..ending });
     }
+    commits::read_back(&final_actor(client, recorder, 0, commits::ROOM_NAME)).await.context("read the commits back")?;
     Ok((transcripts, endings))
 }
 

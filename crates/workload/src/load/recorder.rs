@@ -12,8 +12,8 @@ use conclave_types::Clock;
 use super::MAX_OPERATIONS;
 use crate::checks::Tally;
 use crate::history::{
-    Call, Consumption, Fault, History, Operation, Outcome, QueueRules, RareCall, RareOperation, RareOutcome,
-    StreamDelivery, Watch,
+    Call, CommitHistory, Consumption, Fault, History, Operation, Outcome, QueueRules, RareCall, RareOperation,
+    RareOutcome, StreamDelivery, Watch,
 };
 
 pub struct Recorder {
@@ -123,6 +123,12 @@ impl Recorder {
     /// Changes a watcher's record. `update` runs while the history is locked, so it must not call the recorder.
     pub fn update_watch(&self, watching: &Watching, update: impl FnOnce(&mut Watch)) {
         update(&mut self.lock().watches[watching.0]);
+    }
+
+    /// Reads or changes the record of commits. `update` runs while the history is locked, so it must not call the
+    /// recorder.
+    pub fn update_commits<T>(&self, update: impl FnOnce(&mut CommitHistory) -> T) -> T {
+        update(&mut self.lock().commits)
     }
 
     /// Records the invocation of one of the less frequent operations.

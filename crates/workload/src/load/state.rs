@@ -4,7 +4,7 @@
 //! that is renewed just as it expires. Every actor waits until the cluster serves state, which a new or partly upgraded
 //! cluster does not.
 
-mod records;
+pub mod records;
 mod requests;
 pub mod watchers;
 
@@ -129,7 +129,7 @@ async fn kept_changes(actor: &Actor) -> Result<KeptChanges> {
 
 /// Returns when the cluster has answered a request on state, or when the run is over. A host of an old version would
 /// end a session that sends it a frame on state.
-async fn wait_until_state_is_served(actor: &mut Actor) {
+pub async fn wait_until_state_is_served(actor: &mut Actor) {
     while actor.turn().await {
         let request = DescribeStateRequest { parent: actor.name.clone(), ..Default::default() };
         if matches!(timeout(ANSWER_WITHIN, actor.client.describe_state(request)).await, Ok(Ok(_))) {

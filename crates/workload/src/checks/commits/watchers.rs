@@ -1,0 +1,102 @@
+//! Checks that a watcher gets all its events of a commit once and in one batch, also across resumes.
+//!
+//! The room keeps its whole history, the watchers use no session, and counts of queues are not recorded. None of the
+//! exceptions to this guarantee therefore applies.
+
+use std::collections::BTreeMap;
+
+use super::timeline::{Timeline, first_difference};
+use crate::history::{CommitEvent, CommitEventKind, CommitWatch, WatchMethod};
+
+pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
+    let mut found = Vec::new();
+    for watch in timeline.history.watches.iter().chain([&timeline.ending.all_events]) {
+        let is_watched = |event: &&CommitEvent| {
+            let is_entry = matches!(event.kind, CommitEventKind::Written { .. });
+            let is_in_range = watch.after_revision < event.revision && event.revision <= watch.complete_to;
+            is_in_range && (is_entry || watch.method == WatchMethod::WatchRoom)
+        };
+        let difference = first_difference(watch, timeline.expected_events.iter().filter(is_watched));
+        let wrong = watch.protocol_errors.iter().cloned().chain(difference).chain(check_batches(watch));
+        found.extend(wrong.map(|what| format!("watcher {}: {what}", watch.watcher)));
+    }
+    found
+}
+
+/// Describes the first commit that is spread over two batches, or whose batch has a cursor before the commit's end.
+fn check_batches(watch: &CommitWatch) -> Option<String> {
+    let mut batch_of_commit = BTreeMap::new();
+    for (index, batch) in watch.batches.iter().enumerate() {
+        for last in batch.events.iter().map(|event| event.commit_revision) {
+            if *batch_of_commit.entry(last).or_insert(index) != index {
+                return Some(format!("the commit that ends at revision {last} came in two batches"));
+            }
+            if batch.cursor < last {
+                return Some(format!("the commit that ends at revision {last} came with the cursor {}", batch.cursor));
+            }
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::builder::*;
+    use super::*;
+
+    /// Changes the watcher that uses WatchRoom. Its batch 1 has the commit with revisions 3 to 5.
+    fn violations_after_change_of_watch(change: impl FnOnce(&mut CommitWatch)) -> String {
+        violations_after(check, |history| change(&mut history.watches[0]))
+    }
+
+    #[test]
+    fn watchers_that_get_each_commit_in_its_own_batch_are_valid() {
+        assert_eq!(violations_after(check, |_| {}), "");
+    }
+
+    #[test]
+    fn watcher_may_get_two_commits_in_one_batch_and_stop_before_the_last_commit() {
+        let found = violations_after_change_of_watch(|watch| {
+            watch.batches.truncate(3);
+            let second = watch.batches.remove(2);
+            watch.batches[1].events.extend(second.events);
+            (watch.batches[1].cursor, watch.complete_to) = (10, 10);
+        });
+        assert_eq!(found, "");
+    }
+
+    #[test]
+    fn commit_in_two_batches_is_a_violation() {
+        let found = violations_after_change_of_watch(|watch| {
+            watch.batches[1].events.truncate(2);
+            watch.batches.insert(2, batch(5, vec![(5, written("b", 5))]));
+        });
+        assert_eq!(found, "watcher 0: the commit that ends at revision 5 came in two batches");
+    }
+
+    #[test]
+    fn batch_whose_cursor_is_inside_its_commit_is_a_violation() {
+        let found = violations_after_change_of_watch(|watch| watch.batches[3].cursor = 13);
+        assert_eq!(found, "watcher 0: the commit that ends at revision 14 came with the cursor 13");
+    }
+
+    #[test]
+    fn missing_or_repeated_event_and_wrong_commit_revision_are_violations() {
+        let changes: [fn(&mut CommitWatch); 4] = [
+            |watch| watch.batches[1].events.truncate(2),
+            |watch| watch.batches.truncate(3),
+            |watch| watch.batches.extend_from_within(3..),
+            |watch| watch.batches[1].events[0].commit_revision = 0,
+        ];
+        for change in changes {
+            let found = violations_after_change_of_watch(change);
+            assert!(found.starts_with("watcher 0: got "), "{found}");
+        }
+    }
+
+    #[test]
+    fn protocol_error_is_a_violation() {
+        let found = violations_after_change_of_watch(|watch| watch.protocol_errors.push("a gap".to_owned()));
+        assert_eq!(found, "watcher 0: a gap");
+    }
+}

@@ -1,0 +1,183 @@
+//! Records the use of commits. All commits go to one room, which no other part of the workload uses.
+//!
+//! A commit's *number* is its index in [`CommitHistory::commits`]. Each commit posts a message whose body is that
+//! number, and the items that it sends have the same body. The room's log therefore shows which commits took effect.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Delivery, Entry};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitHistory {
+    pub commits: Vec<Commit>,
+    pub deliveries: Vec<WorkerDelivery>,
+    pub listings: Vec<Listing>,
+    pub watches: Vec<CommitWatch>,
+    /// `None` until the room has been read back at the end of the run.
+    pub ending: Option<CommitEnding>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commit {
+    pub actor: u32,
+    /// The session that carried the commit; `None` for a unary call, which has a request id.
+    pub session: Option<u32>,
+    /// Keys, each with the revision that its entry must have; 0 if the entry must be absent.
+    pub conditions: Vec<(String, u64)>,
+    /// Each write takes exactly one revision.
+    pub writes: Vec<CommitWrite>,
+    /// One reply for each time that the request was sent.
+    pub replies: Vec<CommitReply>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CommitWrite {
+    Put { key: String, value: i64, if_revision: Option<u64> },
+    AddOne { key: String },
+    PostMessage,
+    SendItem,
+    Ack(Delivery),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CommitReply {
+    Committed {
+        first_revision: u64,
+        revision: u64,
+        write_revisions: Vec<u64>,
+    },
+    /// The room refused the commit, because the lease had expired or the item had been delivered again.
+    LeaseLost,
+    /// The room refused the commit, because another condition did not hold.
+    ConditionFailed,
+    /// This sending of the request had no effect. Another sending with the same request id may have had one.
+    Refused {
+        reason: String,
+    },
+    Unknown {
+        why: String,
+    },
+}
+
+/// A delivery that a worker received.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkerDelivery {
+    pub delivery: Delivery,
+    /// Number of the commit that sent the item; `None` if the item's body is not a number.
+    pub sent_by: Option<usize>,
+    pub sent_revision: u64,
+    /// The room's revision when the item was leased.
+    pub lease_revision: u64,
+    pub lease_ms: u64,
+}
+
+/// All entries under a prefix at one revision, from ListEntries or from a watcher's snapshot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Listing {
+    pub prefix: String,
+    /// Last revision of a commit that was acknowledged before the read started; 0 if none was recorded.
+    pub acknowledged_before: u64,
+    pub revision: u64,
+    pub entries: Vec<Entry>,
+}
+
+/// The messages and changes of entries that one watcher received, across all its streams.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitWatch {
+    pub watcher: u32,
+    pub method: WatchMethod,
+    /// Revision of the watcher's snapshot; 0 for WatchRoom, which starts at the room's first event.
+    pub after_revision: u64,
+    pub batches: Vec<WatchedBatch>,
+    /// The watcher's cursor: it should have received every event up to this revision.
+    pub complete_to: u64,
+    /// Number of streams that the watcher opened at its cursor. Automatic reconnects are not counted.
+    pub resumes: u32,
+    /// Descriptions of gaps, of unexpected events, and of attempts to resume that the server rejected.
+    pub protocol_errors: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WatchMethod {
+    #[default]
+    WatchRoom,
+    WatchEntries,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WatchedBatch {
+    /// The revision from which the watcher can resume after this batch.
+    pub cursor: u64,
+    /// Time of the batch's events on the room's clock, one for each event.
+    pub times_ms: Vec<u64>,
+    pub events: Vec<CommitEvent>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitEvent {
+    pub revision: u64,
+    pub commit_revision: u64,
+    pub kind: CommitEventKind,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum CommitEventKind {
+    /// `value` is `None` if the entry's value is not an integer.
+    Written { key: String, value: Option<i64> },
+    /// `commit` is `None` if the message's body is not a number.
+    Posted { commit: Option<usize> },
+}
+
+/// The final state of the room, read with all hosts up and no writers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitEnding {
+    /// The revision at which the queue's two counters were read.
+    pub queue_revision: u64,
+    pub items_sent: u64,
+    pub items_acked: u64,
+    /// All events of the room. They were read last, so they cover every other revision in the history.
+    pub all_events: CommitWatch,
+}
+
+impl Commit {
+    /// Returns the first and the last revision from the first successful reply.
+    pub fn acknowledged_revisions(&self) -> Option<(u64, u64)> {
+        self.replies.iter().find_map(|reply| match reply {
+            CommitReply::Committed { first_revision, revision, .. } => Some((*first_revision, *revision)),
+            _ => None,
+        })
+    }
+
+    /// Returns true if the commit certainly had no effect. A refusal by the room also covers sendings whose outcome is
+    /// unknown, because the room gives all sendings of one request id the same result.
+    pub fn is_refused(&self) -> bool {
+        let is_refusal_by_room = |reply: &_| matches!(reply, CommitReply::LeaseLost | CommitReply::ConditionFailed);
+        self.replies.iter().any(is_refusal_by_room)
+            || self.replies.iter().all(|reply| matches!(reply, CommitReply::Refused { .. }))
+    }
+
+    /// Returns the replies that report the room's decision on the commit.
+    pub fn decisions(&self) -> impl Iterator<Item = &CommitReply> {
+        self.replies.iter().filter(|reply| !matches!(reply, CommitReply::Refused { .. } | CommitReply::Unknown { .. }))
+    }
+
+    /// Returns the delivery that the commit acknowledges, if any.
+    pub fn delivery(&self) -> Option<Delivery> {
+        self.writes.iter().find_map(|write| if let CommitWrite::Ack(delivery) = write { Some(*delivery) } else { None })
+    }
+}
+
+impl CommitWatch {
+    pub fn events(&self) -> impl Iterator<Item = &CommitEvent> {
+        self.batches.iter().flat_map(|batch| &batch.events)
+    }
+}
+
+/// Returns the key of the counter to which a worker adds one when it has processed an item.
+pub fn result_key(item: u64) -> String {
+    format!("results/{item}")
+}

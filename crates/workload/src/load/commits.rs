@@ -1,0 +1,109 @@
+//! Actors that use commits, all in one separate room.
+//!
+//! - [`transfers`] move amounts between a few entries, and list these entries.
+//! - [`workers`] process the items of a queue, sometimes after they have lost the lease.
+//! - [`watchers`] follow the room's events, and often resume from their cursors.
+//!
+//! The room keeps all its messages and changes, so a watcher never gets a gap and the checker skips no comparison.
+//! Every actor waits until the cluster serves state, because commits need the same feature level.
+
+mod requests;
+mod transfers;
+mod watchers;
+mod workers;
+
+use anyhow::{Context, Result};
+use conclave_client::Client;
+use conclave_proto::v1::{GetQueueRequest, QueueSettings, StateLimits, UpdateStateLimitsRequest};
+use tokio::time::timeout;
+
+use super::actor::{ANSWER_WITHIN, Actor, pace};
+use super::state::wait_until_state_is_served;
+use super::{Workload, create, queues};
+use crate::history::{CommitEnding, WatchMethod};
+use crate::patience::eventually;
+
+const ROOM: &str = "commits";
+pub const ROOM_NAME: &str = "rooms/commits";
+const QUEUE_NAME: &str = "rooms/commits/queues/steps";
+/// These actors act this many times less often than other actors, which keeps their share of the load below a tenth.
+const SLOWDOWN: u32 = 3;
+/// Number of changes of entries that the room keeps. This is the highest value that the API allows.
+const KEPT_CHANGES: u64 = 100_000;
+/// Number of commits after which the actors stop. A commit changes at most two entries, so the room keeps all changes.
+/// A 20-minute run makes about half as many commits.
+const MAX_COMMITS: usize = 40_000;
+
+/// Creates the room and its queue, which never dead-letters an item.
+pub async fn create_room_and_queue(client: &Client) -> Result<()> {
+    create(client, ROOM).await?;
+    let settings = QueueSettings { max_attempts: Some(0), ..QueueSettings::default() };
+    queues::make(client, QUEUE_NAME.to_owned(), settings).await
+}
+
+/// Starts all actors that use commits.
+pub fn start_actors(workload: &mut Workload) {
+    let mut tasks = std::mem::take(&mut workload.actors);
+    let actor = || {
+        // The index of the room is not used, because these actors record no operations of the general workload.
+        let actor = workload.actor(0, &workload.stop.subscribe());
+        Actor { name: ROOM_NAME.to_owned(), pace: pace(actor.pace.period() * SLOWDOWN), ..actor }
+    };
+    tasks.spawn(prepare_room(actor()));
+    tasks.spawn(transfers::transfer_by_calls(actor()));
+    tasks.spawn(transfers::transfer_in_session(actor()));
+    tasks.spawn(transfers::list_during_transfers(actor()));
+    tasks.spawn(workers::work(actor()));
+    tasks.spawn(workers::work(actor()));
+    tasks.spawn(watchers::watch(actor(), WatchMethod::WatchRoom));
+    tasks.spawn(watchers::watch(actor(), WatchMethod::WatchEntries));
+    workload.actors = tasks;
+}
+
+/// Reads all entries, the queue's counters and all events into the history. Used at the end of a run.
+///
+/// A commit that timed out earlier may still be applied between these reads. That does no harm, because the checker
+/// compares each read with the commits up to the read's own revision.
+pub async fn read_back(actor: &Actor) -> Result<()> {
+    let snapshot = eventually("the entries that commits wrote", || watchers::read_all_entries(actor)).await?;
+    let ending = eventually("the events of commits", || read_ending(actor)).await?;
+    actor.recorder.update_commits(|history| {
+        history.listings.push(snapshot);
+        history.ending = Some(ending);
+    });
+    Ok(())
+}
+
+async fn read_ending(actor: &Actor) -> Result<CommitEnding> {
+    let request = GetQueueRequest { name: QUEUE_NAME.to_owned(), ..Default::default() };
+    let read = timeout(ANSWER_WITHIN, actor.client.get_queue(request)).await??;
+    let totals = read.queue.and_then(|queue| queue.totals).context("a queue without counters")?;
+    let all_events = watchers::read_all_events(actor, read.revision).await?;
+    Ok(CommitEnding { queue_revision: read.revision, items_sent: totals.sent, items_acked: totals.acked, all_events })
+}
+
+/// Raises the number of changes that the room keeps, and then sends the workers' first items.
+async fn prepare_room(mut actor: Actor) {
+    wait_until_state_is_served(&mut actor).await;
+    while actor.turn().await {
+        let limits = Some(StateLimits { max_changes: KEPT_CHANGES, ..Default::default() });
+        let request = UpdateStateLimitsRequest { parent: ROOM_NAME.to_owned(), limits, ..Default::default() };
+        if matches!(timeout(ANSWER_WITHIN, actor.client.update_state_limits(request)).await, Ok(Ok(_))) {
+            return workers::send_first_items(actor).await;
+        }
+    }
+}
+
+/// Waits for the actor's next turn. Returns false if the run has stopped or has made [`MAX_COMMITS`] commits.
+async fn next_turn(actor: &mut Actor) -> bool {
+    actor.turn().await && may_commit(actor)
+}
+
+fn may_commit(actor: &Actor) -> bool {
+    actor.recorder.update_commits(|history| history.commits.len() < MAX_COMMITS)
+}
+
+/// Parses the body of a message or an item, which is the number of the commit that wrote it.
+fn commit_number_in(body: &[u8]) -> Option<usize> {
+    str::from_utf8(body).ok()?.parse().ok()
+}

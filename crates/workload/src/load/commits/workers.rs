@@ -1,0 +1,88 @@
+//! Workers that receive an item, and then commit its result, the next item and the acknowledgement together.
+//!
+//! A worker also commits without a lease on purpose, in two ways:
+//!
+//! - It holds some deliveries until their leases have expired.
+//! - When it receives an item that was delivered before, it first commits with the id of the previous delivery.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use conclave_proto::v1::ReceiveItemsRequest;
+use tokio::time::{Instant, timeout};
+
+use super::requests::commit_by_call;
+use super::{QUEUE_NAME, commit_number_in, next_turn};
+use crate::history::{Commit, CommitReply, CommitWrite, Delivery, WorkerDelivery, result_key};
+use crate::load::actor::{ANSWER_WITHIN, Actor};
+use crate::load::state::wait_until_state_is_served;
+
+/// The shortest lease that the API allows.
+const LEASE: Duration = Duration::from_secs(1);
+/// Number of items in the queue. Each processed item is replaced by one new item.
+const ITEMS: usize = 4;
+/// Percentage of deliveries that a worker holds for longer than their lease.
+const LATE_PERCENT: usize = 12;
+/// Maximum time by which a worker deliberately exceeds a lease.
+const MAX_LATENESS: Duration = Duration::from_millis(500);
+
+/// Sends the first items by a commit. If an outcome is unknown, the queue may get more items, which does no harm.
+pub async fn send_first_items(mut actor: Actor) {
+    let mut writes = vec![CommitWrite::SendItem; ITEMS];
+    writes.push(CommitWrite::PostMessage);
+    let commit = Commit { writes, ..Commit::default() };
+    while !matches!(commit_by_call(&mut actor, commit.clone()).await, CommitReply::Committed { .. })
+        && next_turn(&mut actor).await
+    {}
+}
+
+pub async fn work(mut actor: Actor) {
+    wait_until_state_is_served(&mut actor).await;
+    let mut held: VecDeque<(Instant, Delivery)> = VecDeque::new();
+    while next_turn(&mut actor).await {
+        if let Some((_, delivery)) = held.pop_front_if(|(due, _)| *due <= Instant::now()) {
+            commit_by_call(&mut actor, completion(delivery)).await;
+            continue;
+        }
+        let Some(delivery) = receive(&actor).await else { continue };
+        if delivery.attempt > 1 {
+            commit_by_call(&mut actor, completion(Delivery { attempt: delivery.attempt - 1, ..delivery })).await;
+        }
+        if actor.dice.roll(100) < LATE_PERCENT {
+            held.push_back((Instant::now() + LEASE + actor.dice.time(MAX_LATENESS), delivery));
+        } else {
+            commit_by_call(&mut actor, completion(delivery)).await;
+        }
+    }
+}
+
+/// Builds the commit that completes a delivery. The acknowledgement is the last write, so that the room has to undo all
+/// other writes if the lease is lost.
+fn completion(delivery: Delivery) -> Commit {
+    let result = CommitWrite::AddOne { key: result_key(delivery.item) };
+    let writes = vec![result, CommitWrite::SendItem, CommitWrite::PostMessage, CommitWrite::Ack(delivery)];
+    Commit { writes, ..Commit::default() }
+}
+
+/// Receives one item and records its delivery. Returns `None` if no item is ready or the call fails.
+async fn receive(actor: &Actor) -> Option<Delivery> {
+    let request = ReceiveItemsRequest {
+        parent: QUEUE_NAME.to_owned(),
+        max_items: 1,
+        lease: LEASE.try_into().ok(),
+        consumer: format!("worker-{}", actor.number),
+        ..Default::default()
+    };
+    let response = timeout(ANSWER_WITHIN, actor.client.receive_items(request)).await.ok()?.ok()?;
+    let received = response.deliveries.first()?;
+    let delivery = received.id.map(|id| Delivery { item: id.item, attempt: id.attempt })?;
+    let record = WorkerDelivery {
+        delivery,
+        sent_by: commit_number_in(&received.body),
+        sent_revision: received.revision,
+        lease_revision: response.revision,
+        lease_ms: LEASE.as_millis() as u64,
+    };
+    actor.recorder.update_commits(|history| history.deliveries.push(record));
+    Some(delivery)
+}
