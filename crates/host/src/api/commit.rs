@@ -20,6 +20,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::context::Context;
 use super::handler::{Admission, Handler, write};
 use super::target::{Room, Target};
+use crate::documents::InFlightUpdate;
 use crate::faults::Fault;
 
 use errors::{PartName, Parts};
@@ -50,7 +51,7 @@ impl Handler for v1::CommitRequest {
         let updates = updates::admit(ctx, &self.request_id, &mut commit, unchecked_updates).await?;
         write(commit, move |ctx, outcome| match outcome {
             Outcome::Committed(committed) => {
-                updates.record_as_applied(ctx);
+                updates.into_iter().for_each(InFlightUpdate::record_as_applied);
                 Ok(response(committed))
             }
             Outcome::CommitRefused { part, refusal } => Err(parts.error_for_refusal(ctx, part, refusal)),

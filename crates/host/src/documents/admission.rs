@@ -40,19 +40,78 @@ pub struct PushRequest {
     pub update: Bytes,
 }
 
+/// The result that the leader expects for an update, apart from the update's own clocks.
+#[derive(Debug, Clone, Copy)]
+pub enum Outlook {
+    LikelyApplied,
+    /// The update is part of a commit that will probably be refused, or that may have been applied already.
+    Doubtful,
+}
+
 impl Documents {
     /// Validates an update and records it as in flight (proposed but not yet applied). For a small update that the
     /// document can accept, the future completes without yielding.
     pub async fn admit(&self, shard: &Shard, request: PushRequest) -> Result<(Operation, InFlightUpdate), Fault> {
         let push = validate(shard, request).await?;
-        let admitted = self.at(push.room, &push.path);
-        let in_flight = record_if_clocks_fit(shard, admitted, &push).await?.ok_or_else(Fault::need_sync)?;
+        let in_flight = self.record(shard, &push, Outlook::LikelyApplied).await?.ok_or_else(Fault::need_sync)?;
         Ok((push.into(), in_flight))
+    }
+
+    /// Like [`Self::admit`], for an update in a commit. Never refuses the update for missing content. The state machine
+    /// does that, and only if the commit's conditions and earlier writes succeed.
+    pub async fn admit_in_commit(
+        &self,
+        shard: &Shard,
+        request: PushRequest,
+        outlook: Outlook,
+    ) -> Result<(Operation, InFlightUpdate), Fault> {
+        let push = validate(shard, request).await?;
+        let in_flight = match self.record(shard, &push, outlook).await? {
+            Some(in_flight) => in_flight,
+            None => self.record(shard, &push, Outlook::Doubtful).await?.ok_or_else(Fault::need_sync)?,
+        };
+        Ok((push.into(), in_flight))
+    }
+
+    /// Records an update as in flight. Returns `None`, and records nothing, if the update depends on content that is
+    /// missing. Fails if the document would become too large.
+    async fn record(
+        &self,
+        shard: &Shard,
+        push: &PushUpdate,
+        outlook: Outlook,
+    ) -> Result<Option<InFlightUpdate>, Fault> {
+        let (admitted, bytes) = (self.at(push.room, &push.path), push.update.len() as u64);
+        let stored = StoredDocumentAtPath { shard, room: push.room, path: &push.path };
+        let decide = |admitted: &mut Admitted| match outlook {
+            Outlook::LikelyApplied => admitted.check_update(&push.clocks, bytes, &stored),
+            Outlook::Doubtful => admitted.check_doubtful_update(&push.clocks, bytes, &stored),
+        };
+        let mut verdict = decide(&mut admitted.lock()).map_err(broken)?;
+        if verdict != Verdict::Propose {
+            shard.read_barrier().await?;
+            let mut admitted = admitted.lock();
+            verdict = admitted.refresh(&stored).and_then(|()| decide(&mut admitted)).map_err(broken)?;
+        }
+        match verdict {
+            Verdict::Propose => Ok(Some(InFlightUpdate { admitted, bytes, applied: false })),
+            _ if !push.create && stored.document().map_err(broken)?.is_none() => {
+                Err(Fault::document_not_found(push.path.as_str()))
+            }
+            Verdict::Gap => Ok(None),
+            Verdict::TooLarge { bytes } => {
+                // Request a document compaction, which frees the space of deleted content.
+                if let Some(document) = stored.document().map_err(broken)? {
+                    shard.marks().request_compaction_check((push.room, document));
+                }
+                Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes))
+            }
+        }
     }
 }
 
 /// Validates the encoding of an update, and refuses a copy of a deleted document.
-pub(super) async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fault> {
+async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fault> {
     let PushRequest { room, path, create, author, update } = request;
     let clocks = check(shard, &update).await?;
     let stored = StoredDocumentAtPath { shard, room, path: &path };
@@ -63,55 +122,6 @@ pub(super) async fn validate(shard: &Shard, request: PushRequest) -> Result<Push
         }
     }
     Ok(PushUpdate { room, path, create: create.unwrap_or(true), author, clocks, update })
-}
-
-/// Records an update as in flight in `admitted`. Returns `None`, and records nothing, if the update depends on content
-/// that is missing. Fails if the document would become too large.
-pub(super) async fn record_if_clocks_fit(
-    shard: &Shard,
-    admitted: Arc<Mutex<Admitted>>,
-    push: &PushUpdate,
-) -> Result<Option<InFlightUpdate>, Fault> {
-    let (stored, bytes) = (StoredDocumentAtPath { shard, room: push.room, path: &push.path }, push.update.len() as u64);
-    let mut verdict = admitted.lock().check_update(&push.clocks, bytes, &stored).map_err(broken)?;
-    if verdict != Verdict::Propose {
-        shard.read_barrier().await?;
-        verdict = reload_state_vector_and_recheck_update(&admitted, &push.clocks, bytes, &stored).map_err(broken)?;
-    }
-    match verdict {
-        Verdict::Propose => Ok(Some(InFlightUpdate { admitted, bytes, applied: false })),
-        _ if !push.create && stored.document().map_err(broken)?.is_none() => {
-            Err(Fault::document_not_found(push.path.as_str()))
-        }
-        Verdict::Gap => Ok(None),
-        Verdict::TooLarge { bytes } => {
-            // Request a document compaction, which frees the space of deleted content.
-            if let Some(document) = stored.document().map_err(broken)? {
-                shard.marks().request_compaction_check((push.room, document));
-            }
-            Err(Fault::document_too_large(MAX_DOCUMENT_BYTES, bytes))
-        }
-    }
-}
-
-/// Refuses an update that would make the stored document too large. Ignores the updates in flight, and records nothing.
-pub(super) async fn check_stored_size(shard: &Shard, push: &PushUpdate) -> Result<(), Fault> {
-    let stored = StoredDocumentAtPath { shard, room: push.room, path: &push.path };
-    match Admitted::default().check_update(&push.clocks, push.update.len() as u64, &stored).map_err(broken)? {
-        Verdict::TooLarge { .. } => record_if_clocks_fit(shard, Arc::default(), push).await.map(drop),
-        Verdict::Propose | Verdict::Gap => Ok(()),
-    }
-}
-
-fn reload_state_vector_and_recheck_update(
-    admitted: &Mutex<Admitted>,
-    clocks: &UpdateClocks,
-    bytes: u64,
-    stored: &StoredDocumentAtPath<'_>,
-) -> Result<Verdict, TableError> {
-    let mut admitted = admitted.lock();
-    admitted.refresh(stored)?;
-    admitted.check_update(clocks, bytes, stored)
 }
 
 /// Validates an update and returns its clocks.
@@ -194,7 +204,7 @@ impl InFlightUpdate {
         self.applied = matches!(outcome, Outcome::Pushed { .. });
     }
 
-    pub(super) fn record_as_applied(mut self) {
+    pub fn record_as_applied(mut self) {
         self.applied = true;
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! Unknown -- used while nothing is in flight: read from the tables --> Known
-//! Known -- a proposal fails, the path's document changes, too many clients --> Unknown
+//! Known -- a proposal fails or is doubtful, the path's document changes, too many clients --> Unknown
 //! ```
 //!
 //! While the state vector is unknown and updates are in flight, the leader proposes new updates without checking their
@@ -83,6 +83,22 @@ impl Admitted {
         if self.known.is_none() && self.in_flight == 0 {
             self.known = Some(Known::read(stored)?);
         }
+        self.decide(update, bytes, stored)
+    }
+
+    /// Like [`Self::check_update`], for an update that may well be refused for other reasons. Checks only the size, and
+    /// discards the state vector, which would be wrong if the update were either included or left out.
+    pub fn check_doubtful_update<S: Stored>(
+        &mut self,
+        update: &UpdateClocks,
+        bytes: u64,
+        stored: &S,
+    ) -> Result<Verdict, S::Error> {
+        self.known = None;
+        self.decide(update, bytes, stored)
+    }
+
+    fn decide<S: Stored>(&mut self, update: &UpdateClocks, bytes: u64, stored: &S) -> Result<Verdict, S::Error> {
         let stored_bytes = match &self.known {
             Some(known) => known.stored_bytes,
             None => stored_document_bytes(stored)?,

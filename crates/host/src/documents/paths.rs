@@ -90,7 +90,7 @@ impl Documents {
         writers.entry(key).or_default().clone()
     }
 
-    pub(super) fn forget(&self, room: RoomUid, path: &DocumentPath) {
+    fn forget(&self, room: RoomUid, path: &DocumentPath) {
         let held = self.paths.lock().get(&(room, path.clone())).cloned();
         if let Some(held) = held {
             held.lock().forget();

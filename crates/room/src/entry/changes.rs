@@ -17,7 +17,7 @@ use crate::{Change, ChangeKind, Effect, TableError, TableReads, Tables};
 
 /// Maximum encoded size of an entry that is stored inside its change record.
 const MAX_INLINE_BYTES: usize = 512;
-/// Maximum number of records that one command deletes.
+/// Maximum number of records that one write deletes.
 const TRIM_STEP: u64 = 1_024;
 /// A room may exceed its limits on change records by 1/128 before trimming starts. One scan then deletes many records,
 /// instead of one record on every write.

@@ -1,7 +1,7 @@
 //! Encodes the outcome of a commit that took effect.
 //!
 //! Each write's outcome has its usual encoding, but with its revision counted backwards from the commit's last
-//! revision. That distance takes one or two bytes, however old the room is.
+//! revision. That distance usually takes one byte, however old the room is.
 
 use conclave_types::Revision;
 

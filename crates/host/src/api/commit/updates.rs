@@ -1,28 +1,18 @@
 //! Checks the document updates of a commit, after all its other parts.
 //!
 //! The leader keeps a state vector for each document that includes the updates in flight, and checks the updates of
-//! editors against it. An update that is recorded there and then refused makes that vector wrong until the refusal
-//! arrives. So the leader first tries the commit's other parts on a snapshot, and records the updates only if that trial
-//! succeeds. The commit is proposed either way.
+//! editors against it. An update that is included there and then refused makes that vector wrong until the refusal
+//! arrives. So the leader first tries the commit's other parts on a snapshot, and includes the updates only if that
+//! trial succeeds. Otherwise it checks no clocks until the commit is answered. The commit is proposed either way.
 
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};
 
 use super::errors::PartName;
 use crate::api::context::Context;
-use crate::documents::{CommitOutlook, PushRequest, UpdateInCommit};
+use crate::documents::{InFlightUpdate, Outlook, PushRequest};
 use crate::faults::Fault;
 use crate::shard::broken;
-
-/// The document updates of a proposed commit. Dropping this value tells the leader that they may not have been applied.
-#[derive(Default)]
-pub(super) struct ProposedUpdates(Vec<UpdateInCommit>);
-
-impl ProposedUpdates {
-    pub fn record_as_applied(self, ctx: &Context) {
-        self.0.into_iter().for_each(|update| update.record_as_applied(&ctx.leading.documents));
-    }
-}
 
 /// Checks each update, and inserts its operation into `commit` at the index in its name.
 pub(super) async fn admit(
@@ -30,25 +20,26 @@ pub(super) async fn admit(
     request_id: &str,
     commit: &mut Commit,
     updates: Vec<(PartName, PushRequest)>,
-) -> Result<ProposedUpdates, Fault> {
-    let mut proposed = ProposedUpdates::default();
+) -> Result<Vec<InFlightUpdate>, Fault> {
+    let mut in_flight = Vec::with_capacity(updates.len());
     if updates.is_empty() {
-        return Ok(proposed);
+        return Ok(in_flight);
     }
-    let outlook = if is_retry(ctx, request_id)? {
-        CommitOutlook::Retry
-    } else if succeeds_on_snapshot(ctx, commit)? {
-        CommitOutlook::LikelyApplied
-    } else {
-        CommitOutlook::LikelyRefused
-    };
-    for (name, update) in updates {
+    let is_retry = is_retry(ctx, request_id)?;
+    let outlook =
+        if !is_retry && succeeds_on_snapshot(ctx, commit)? { Outlook::LikelyApplied } else { Outlook::Doubtful };
+    for (name, mut update) in updates {
+        if is_retry {
+            // The first attempt may have created a document that has since been deleted. The retry must get the original
+            // response, and not be refused as a copy of the deleted document.
+            update.create = update.create.or(Some(true));
+        }
         let admitted = ctx.leading.documents.admit_in_commit(&ctx.shard, update, outlook).await;
         let (operation, update) = admitted.map_err(|fault| name.locate(fault))?;
-        commit.writes.insert(name.index, operation.into());
-        proposed.0.push(update);
+        commit.writes.insert(name.index, operation);
+        in_flight.push(update);
     }
-    Ok(proposed)
+    Ok(in_flight)
 }
 
 fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {

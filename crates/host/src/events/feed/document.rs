@@ -55,9 +55,19 @@ pub struct DocumentFeed {
 enum Phase {
     Waiting,
     Reading { joined: oneshot::Receiver<Result<MissingUpdates, Fault>>, turn: DocumentPermit },
-    Sending { backlog: Backlog, revision: Revision, vector: Bytes, _turn: DocumentPermit },
+    Sending(Sending),
     Awareness { shown: VecDeque<Arc<PublishedEvent>>, vector: Bytes },
     Following,
+}
+
+/// The updates that were read from storage, and the document's revision and state vector after them.
+struct Sending {
+    backlog: Backlog,
+    revision: Revision,
+    vector: Bytes,
+    /// True if the updates are the single updates after a revision, so that the subscriber can resume after any of them.
+    is_resumable: bool,
+    _turn: DocumentPermit,
 }
 
 impl DocumentFeed {
@@ -100,7 +110,7 @@ impl DocumentFeed {
     pub fn is_pending(&self) -> bool {
         match &self.phase {
             Phase::Waiting => self.turns.has_free_permit(),
-            Phase::Reading { .. } | Phase::Sending { .. } | Phase::Awareness { .. } => true,
+            Phase::Reading { .. } | Phase::Sending(_) | Phase::Awareness { .. } => true,
             Phase::Following => self.listening.is_pending(),
         }
     }
@@ -126,7 +136,7 @@ impl DocumentFeed {
                     }
                     Err(oneshot::error::TryRecvError::Closed) => return Err(self.at.shard.not_leader_error()),
                 },
-                Phase::Sending { backlog, revision, vector, _turn } => self.send(backlog, revision, vector, _turn),
+                Phase::Sending(sending) => self.send(sending),
                 Phase::Awareness { shown, vector } => self.show(shown, vector),
                 Phase::Following => match self.follow()? {
                     Followed::Nothing => {
@@ -181,6 +191,7 @@ impl DocumentFeed {
         // from a revision still has its own updates. A subscriber that sends a state vector may have lost its own
         // updates, so the feed includes them.
         let by_vector = !self.joined_once && matches!(self.first, ContentKnownToClient::Vector(_));
+        let is_resumable = !by_vector && updates.iter().all(|update| !update.state);
         let mut backlog = Backlog::default();
         for MissingUpdate { revision, time, participant, session, update, state } in updates {
             if by_vector || state || !self.at.is_subscribers_session(session) {
@@ -195,30 +206,24 @@ impl DocumentFeed {
             }
         }
         backlog.find_commits(&mut CommitLookup::new(&self.at.shard, &self.at.shard.snapshot_tables(), self.at.room))?;
-        Ok(Phase::Sending { backlog, revision, vector, _turn: turn })
+        Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn }))
     }
 
-    /// Returns the next batch of the updates that were read from storage. The feed's cursor advances only after the
-    /// last batch has been sent.
-    fn send(
-        &mut self,
-        mut backlog: Backlog,
-        revision: Revision,
-        vector: Bytes,
-        turn: DocumentPermit,
-    ) -> (Phase, Option<Element>) {
-        let next = backlog.next();
-        let before = self.cursor.sent();
-        let phase = if backlog.is_empty() {
-            self.cursor = Cursor::at(revision);
-            self.joined_once = true;
-            let shown = self.at.leading.awareness.snapshot(self.at.room, self.number);
-            let shown = shown.into_iter().filter(|event| !self.at.is_subscribers_session(event.origin)).collect();
-            Phase::Awareness { shown, vector }
-        } else {
-            Phase::Sending { backlog, revision, vector, _turn: turn }
+    /// Returns the next batch of the updates that were read from storage. After a state vector or with a compacted state,
+    /// only the last batch carries a new cursor.
+    fn send(&mut self, mut sending: Sending) -> (Phase, Option<Element>) {
+        let next = sending.backlog.next();
+        let (phase, sent) = match sending.backlog.revision_before_first_buffered_event() {
+            Some(sent) if sending.is_resumable => (Phase::Sending(sending), sent),
+            Some(_) => (Phase::Sending(sending), self.cursor.sent()),
+            None => {
+                self.cursor = Cursor::at(sending.revision);
+                self.joined_once = true;
+                let shown = self.at.leading.awareness.snapshot(self.at.room, self.number);
+                let shown = shown.into_iter().filter(|event| !self.at.is_subscribers_session(event.origin)).collect();
+                (Phase::Awareness { shown, vector: sending.vector }, sending.revision)
+            }
         };
-        let sent = if matches!(phase, Phase::Awareness { .. }) { revision } else { before };
         let element = next.map(|next| match next {
             Next::Events(batch) => Element::events(sent, batch),
             Next::Gap(gap) => Element { revision: sent.0, body: ElementBody::Gap(gap) },
