@@ -3,6 +3,8 @@
 //!
 //! Each program is built from the published protos with its language's usual tools, and implements the resume rule of
 //! `docs/resume.md` itself. At the end it prints what the cluster acknowledged and what it received.
+//!
+//! A second program in each language shows exactly-once effects with `Commit`. Its test reads the room afterwards.
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
@@ -10,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::{Client, Session};
-use conclave_proto::v1::{GetQueueRequest, NewItem, Queue, SendItemsRequest};
+use conclave_proto::v1::{GetQueueRequest, ListEntriesRequest, ListItemsRequest, NewItem, Queue, SendItemsRequest};
 use conclave_tests::alone::{with_cluster, with_cluster_in_network_namespace};
 use conclave_tests::cluster::Cluster;
 use conclave_tests::node::report_skipped;
@@ -19,6 +21,8 @@ use conclave_tests::site::network::drop_packets;
 use conclave_workload::patience::eventually;
 use futures::future::try_join;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -30,6 +34,8 @@ const FOLDER: &str = "CONCLAVE_CLIENTS";
 /// built program does not, the program failed to compile. The test then fails instead of being skipped.
 const FETCHED: &str = ".fetched";
 const ITEMS: u64 = 600;
+/// Number of jobs that an exactly-once program sends and processes. The jobs are the numbers from 1 to `JOBS`.
+const JOBS: u64 = 10;
 /// Numbers of sent items at which the test kills the leader, restarts the leader, and kills the gateway.
 const HOST_LOST_AT: u64 = 100;
 const HOST_BACK_AT: u64 = 200;
@@ -50,19 +56,34 @@ struct Program {
     language: &'static str,
     /// The last file that the program's build creates. If the file exists, the program is built.
     built: &'static str,
-    command: &'static [&'static str],
+    first_steps: &'static [&'static str],
+    exactly_once: &'static [&'static str],
 }
 
 const PYTHON: Program = Program {
     language: "python",
     built: "conclave/v1/session_service_pb2_grpc.py",
-    command: &[".venv/bin/python", "first_steps.py"],
+    first_steps: &[".venv/bin/python", "first_steps.py"],
+    exactly_once: &[".venv/bin/python", "exactly_once.py"],
 };
-const NODE: Program =
-    Program { language: "node", built: "node_modules/.package-lock.json", command: &["node", "first_steps.mjs"] };
-const GO: Program = Program { language: "go", built: "first-steps", command: &["./first-steps"] };
-const JAVA: Program =
-    Program { language: "java", built: "target/first-steps.jar", command: &["java", "-jar", "target/first-steps.jar"] };
+const NODE: Program = Program {
+    language: "node",
+    built: "node_modules/.package-lock.json",
+    first_steps: &["node", "first_steps.mjs"],
+    exactly_once: &["node", "exactly_once.mjs"],
+};
+const GO: Program = Program {
+    language: "go",
+    built: "exactly-once",
+    first_steps: &["./first-steps"],
+    exactly_once: &["./exactly-once"],
+};
+const JAVA: Program = Program {
+    language: "java",
+    built: "target/first-steps.jar",
+    first_steps: &["java", "-jar", "target/first-steps.jar"],
+    exactly_once: &["java", "-cp", "target/first-steps.jar", "ExactlyOnce"],
+};
 
 /// The JSON line that a program prints when it finishes.
 #[derive(Debug, Deserialize)]
@@ -97,11 +118,7 @@ impl Program {
     }
 
     fn start(&self, folder: &Path, address: &str, token: &str) -> Result<Child> {
-        let mut command = Command::new(self.command[0]);
-        command.args(&self.command[1..]).args([self.language, &ITEMS.to_string()]).current_dir(folder);
-        command.env("CONCLAVE_ADDRESS", address).env("CONCLAVE_TOKEN", token);
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        command.spawn().with_context(|| format!("cannot start {}", self.command[0]))
+        spawn(&[self.first_steps, &[self.language, &ITEMS.to_string()]].concat(), folder, address, token)
     }
 
     async fn queue(&self, client: &Client) -> Result<Queue> {
@@ -168,13 +185,7 @@ impl Program {
 
     /// Waits for the program to exit while `losing` injects faults, and checks the program's output.
     async fn finish(&self, program: Child, client: &Client, losing: impl Future<Output = Result<()>>) -> Result<()> {
-        let ending = async {
-            let output = timeout(ENDED_WITHIN, program.wait_with_output()).await.context("it does not end")??;
-            let errors = String::from_utf8_lossy(&output.stderr);
-            ensure!(output.status.success(), "it ended with {}: {errors}", output.status);
-            serde_json::from_slice(&output.stdout).with_context(|| format!("its line cannot be read: {errors}"))
-        };
-        let (told, ()) = try_join(ending, losing).await?;
+        let (told, ()) = try_join(wait_for_json_output(program), losing).await?;
         self.check_output(&told, client).await
     }
 
@@ -196,6 +207,72 @@ impl Program {
         promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
         Ok(())
     }
+}
+
+fn spawn(command_line: &[&str], folder: &Path, address: &str, token: &str) -> Result<Child> {
+    let mut command = Command::new(command_line[0]);
+    command.args(&command_line[1..]).current_dir(folder);
+    command.env("CONCLAVE_ADDRESS", address).env("CONCLAVE_TOKEN", token);
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+    command.spawn().with_context(|| format!("cannot start {}", command_line[0]))
+}
+
+/// Waits for a program to exit successfully, and parses the line of JSON that it printed.
+async fn wait_for_json_output<T: DeserializeOwned>(program: Child) -> Result<T> {
+    let output = timeout(ENDED_WITHIN, program.wait_with_output()).await.context("the program does not end")??;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "the program ended with {}: {errors}", output.status);
+    serde_json::from_slice(&output.stdout).with_context(|| format!("the program's output cannot be read: {errors}"))
+}
+
+/// Checks that each job in `room` was acknowledged once, and that its square was stored once and sent once.
+async fn check_each_job_took_effect_once(client: &Client, room: &str) -> Result<()> {
+    let square = |job: u64| (job * job).to_string().into_bytes();
+    let request = GetQueueRequest { name: format!("{room}/queues/jobs"), ..Default::default() };
+    let jobs = client.get_queue(request).await?.queue.context("an answer without its queue")?;
+    let totals = jobs.totals.unwrap_or_default();
+    promise!((totals.sent, totals.acked, jobs.size) == (JOBS, JOBS, 0), "the queue of jobs is {jobs:?}");
+    ensure!(totals.delivered > JOBS, "no job was delivered twice: {totals:?}");
+
+    let entries =
+        client.list_entries(ListEntriesRequest { parent: room.to_owned(), ..Default::default() }).await?.entries;
+    let stored: Vec<_> = entries.iter().map(|entry| (entry.key.clone(), entry.value.to_vec(), entry.version)).collect();
+    // An entry's version counts the writes to the entry, so version 1 shows that no commit overwrote the result.
+    let mut expected: Vec<_> = (1..=JOBS).map(|job| (format!("results/{job}"), square(job), 1)).collect();
+    expected.sort();
+    promise!(stored == expected, "the results are {entries:?}");
+
+    let request = ListItemsRequest { parent: format!("{room}/queues/squares"), ..Default::default() };
+    let items = client.list_items(request).await?.items;
+    let mut sent: Vec<_> = items.iter().flat_map(|item| &item.content).map(|item| item.body.to_vec()).collect();
+    let mut expected: Vec<_> = (1..=JOBS).map(square).collect();
+    sent.sort();
+    expected.sort();
+    promise!(sent == expected, "the queue of squares holds {items:?}");
+    Ok(())
+}
+
+/// Runs an exactly-once program, in which one worker commits after it has lost its lease. `name` is the name of the
+/// calling test.
+async fn run_exactly_once_test(name: &str, program: &'static Program) {
+    let folder = match program.folder() {
+        Ok(folder) => folder,
+        Err(lack) => return report_skipped(name, &lack),
+    };
+    with_cluster(|cluster| async move {
+        let cluster = cluster.lock().await;
+        let client = cluster.client_with_room("watcher", "other").await?;
+        let token = cluster.token("newcomer").await?;
+        cluster.wait_for_latest_feature_level().await?;
+        // The programs do not retry NOT_YET_AVAILABLE, so also wait until the gateway has learned the new level.
+        let request = ListEntriesRequest { parent: "rooms/other".to_owned(), ..Default::default() };
+        eventually("the gateway's feature level", || async { Ok(client.list_entries(request.clone()).await?) }).await?;
+        let command_line = [program.exactly_once, &[program.language]].concat();
+        let output: Value = wait_for_json_output(spawn(&command_line, &folder, &cluster.address(), &token)?).await?;
+        promise!(output == json!({"committed": JOBS, "late_commit_applied": false}), "the program printed {output}");
+        check_each_job_took_effect_once(&client, &format!("rooms/{}", program.language)).await
+    })
+    .await;
 }
 
 /// Runs one example client program while a host and then the gateway are killed. `name` is the name of the calling
@@ -283,4 +360,24 @@ async fn go_client_loses_nothing_when_host_and_gateway_are_killed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn java_client_loses_nothing_when_host_and_gateway_are_killed() {
     run_test("java_client_loses_nothing_when_host_and_gateway_are_killed", &JAVA).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn python_worker_stores_each_result_once_when_a_lease_expires() {
+    run_exactly_once_test("python_worker_stores_each_result_once_when_a_lease_expires", &PYTHON).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn node_worker_stores_each_result_once_when_a_lease_expires() {
+    run_exactly_once_test("node_worker_stores_each_result_once_when_a_lease_expires", &NODE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn go_worker_stores_each_result_once_when_a_lease_expires() {
+    run_exactly_once_test("go_worker_stores_each_result_once_when_a_lease_expires", &GO).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn java_worker_stores_each_result_once_when_a_lease_expires() {
+    run_exactly_once_test("java_worker_stores_each_result_once_when_a_lease_expires", &JAVA).await;
 }

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Generates Go code from the public protos and builds the program.
+# Generates Go code from the public protos and builds both programs.
 set -eu
 export GOBIN="$PWD/bin"
 # The tools listed in `go.mod` are the two protoc plugins.
@@ -13,3 +13,4 @@ PATH="$GOBIN:$PATH" protoc -I ../../../proto \
     --go_out="module=first-steps,$packages:." --go-grpc_out="module=first-steps,$packages:." \
     ../../../proto/conclave/v1/*.proto
 go build .
+go build -o exactly-once exactly_once.go resume.go

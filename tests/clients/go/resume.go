@@ -17,6 +17,7 @@ import (
 
 	pb "first-steps/conclavev1"
 
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
@@ -107,6 +108,16 @@ func ask[Request, Answer any](
 			return answer, err
 		}
 	}
+}
+
+// reasonOf returns the error's reason as docs/errors.md lists it, or "" if err is nil or does not come from Conclave.
+func reasonOf(err error) string {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.Domain == "conclave" {
+			return info.Reason
+		}
+	}
+	return ""
 }
 
 // follow yields the messages of a room after a revision, each once and in order.

@@ -1,4 +1,4 @@
 #!/bin/sh
-# Generates Java classes from the public protos and builds the program.
+# Generates Java classes from the public protos and builds both programs into one jar.
 set -eu
 mvn --batch-mode --quiet package

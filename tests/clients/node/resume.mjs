@@ -7,13 +7,17 @@ import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { credentials, loadPackageDefinition, Metadata, status } from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
+import { fromJSON, loadSync } from "@grpc/proto-loader";
 
 const PROTOS = fileURLToPath(new URL("../../../proto", import.meta.url));
 const SERVICES = ["room", "queue", "messaging", "document", "session"];
 const files = SERVICES.map((service) => `conclave/v1/${service}_service.proto`);
 const options = { includeDirs: [PROTOS], longs: Number, enums: String, defaults: true, oneofs: true };
-const { v1 } = loadPackageDefinition(loadSync(files, options)).conclave;
+const definitions = loadSync(files, options);
+const { v1 } = loadPackageDefinition(definitions).conclave;
+// The published protos do not include google.rpc.ErrorInfo, so these lines declare the fields that `reasonOf` reads.
+const errorInfoFields = { reason: { type: "string", id: 1 }, domain: { type: "string", id: 2 } };
+const { ErrorInfo } = fromJSON({ nested: { ErrorInfo: { fields: errorInfoFields } } });
 
 // Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 const LOST = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED, status.INTERNAL, status.UNKNOWN];
@@ -22,6 +26,15 @@ const ANSWERED_WITHIN = 12_000;
 const GIVE_UP_AFTER = 30_000;
 const PING_EVERY = 15_000;
 const SILENT_FOR = 45_000;
+
+/** Returns the error's reason as docs/errors.md lists it, or "" if the error does not come from Conclave. */
+export function reasonOf(error) {
+  const [encoded] = error.metadata?.get("grpc-status-details-bin") ?? [];
+  const details = encoded ? definitions["google.rpc.Status"].deserialize(encoded).details : [];
+  const detail = details.find((detail) => detail.type_url.endsWith("/google.rpc.ErrorInfo"));
+  const info = detail && ErrorInfo.deserialize(detail.value);
+  return info?.domain === "conclave" ? info.reason : "";
+}
 
 /** Backoff state for the retries since the cluster last responded. */
 class Patience {

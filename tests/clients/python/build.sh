@@ -1,4 +1,5 @@
 #!/bin/sh
-# Generates Python modules from the public protos.
+# Generates Python modules and their type stubs from the public protos.
 set -eu
-.venv/bin/python -m grpc_tools.protoc -I ../../../proto --python_out=. --grpc_python_out=. ../../../proto/conclave/v1/*.proto
+.venv/bin/python -m grpc_tools.protoc -I ../../../proto --python_out=. --pyi_out=. --grpc_python_out=. \
+    ../../../proto/conclave/v1/*.proto

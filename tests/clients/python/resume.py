@@ -12,6 +12,8 @@ import grpc
 from conclave.v1.session_pb2 import Hello, Ping, Subscribe
 from conclave.v1.session_service_pb2 import ClientFrame
 from conclave.v1.session_service_pb2_grpc import SessionServiceStub
+from google.rpc.error_details_pb2 import ErrorInfo
+from google.rpc.status_pb2 import Status
 
 # Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 LOST = {
@@ -26,6 +28,17 @@ ANSWERED_WITHIN = 12
 GIVE_UP_AFTER = 30
 PING_AFTER = 15
 SILENT_FOR = 45
+
+
+def reason_of(error: grpc.aio.AioRpcError) -> str:
+    """Returns the error's reason as docs/errors.md lists it, or "" if the error does not come from Conclave."""
+    for key, value in error.trailing_metadata() or ():
+        if key == "grpc-status-details-bin" and isinstance(value, bytes):
+            for detail in Status.FromString(value).details:
+                info = ErrorInfo()
+                if detail.Unpack(info) and info.domain == "conclave":
+                    return info.reason
+    return ""
 
 
 class Patience:

@@ -1,5 +1,7 @@
 import static java.util.concurrent.TimeUnit.SECONDS;
 
+import com.google.protobuf.InvalidProtocolBufferException;
+import com.google.rpc.ErrorInfo;
 import conclave.v1.DocumentServiceGrpc;
 import conclave.v1.EventOuterClass.Event;
 import conclave.v1.MessagingServiceGrpc;
@@ -10,6 +12,7 @@ import io.grpc.ManagedChannel;
 import io.grpc.ManagedChannelBuilder;
 import io.grpc.Metadata;
 import io.grpc.StatusRuntimeException;
+import io.grpc.protobuf.StatusProto;
 import io.grpc.stub.MetadataUtils;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
@@ -63,6 +66,21 @@ final class Cluster {
         patience.await(error);
       }
     }
+  }
+
+  /** Returns the error's reason as docs/errors.md lists it, or "" if the error does not come from Conclave. */
+  static String reasonOf(StatusRuntimeException error) {
+    for (var detail : StatusProto.fromThrowable(error).getDetailsList()) {
+      try {
+        ErrorInfo info = detail.unpack(ErrorInfo.class);
+        if (info.getDomain().equals("conclave")) {
+          return info.getReason();
+        }
+      } catch (InvalidProtocolBufferException otherType) {
+        // Skip details of other types, such as RetryInfo.
+      }
+    }
+    return "";
   }
 
   /** Passes a room's messages after a revision to `wantsMore`, each once and in order, until it returns false. */
