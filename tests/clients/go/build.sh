@@ -1,5 +1,5 @@
 #!/bin/sh
-# Generates Go code from the public protos and builds both programs.
+# Generates Go code from the public protos and builds and vets both programs.
 set -eu
 export GOBIN="$PWD/bin"
 # The tools listed in `go.mod` are the two protoc plugins.
@@ -14,3 +14,5 @@ PATH="$GOBIN:$PATH" protoc -I ../../../proto \
     ../../../proto/conclave/v1/*.proto
 go build .
 go build -o exactly-once exactly_once.go resume.go
+go vet .
+go vet exactly_once.go resume.go

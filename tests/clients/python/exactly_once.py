@@ -16,6 +16,8 @@ import sys
 from uuid import uuid4
 
 import grpc
+from google.protobuf.duration_pb2 import Duration
+
 from conclave.v1.commit_pb2 import CommitWrite
 from conclave.v1.queue_pb2 import Delivery, NewItem
 from conclave.v1.queue_service_pb2 import AckDeliveriesRequest, ReceiveItemsRequest, SendItemsRequest
@@ -23,8 +25,6 @@ from conclave.v1.queue_service_pb2_grpc import QueueServiceStub
 from conclave.v1.room_service_pb2 import CommitRequest, CreateRoomRequest
 from conclave.v1.room_service_pb2_grpc import RoomServiceStub
 from conclave.v1.state_service_pb2 import PutEntryRequest
-from google.protobuf.duration_pb2 import Duration
-
 from resume import Cluster, reason_of
 
 JOBS = 10

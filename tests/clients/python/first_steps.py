@@ -12,6 +12,8 @@ import sys
 import uuid
 
 import grpc
+from pycrdt import Doc, Text
+
 from conclave.v1.document_service_pb2 import DescribeDocumentRequest, OpenDocumentRequest, PushUpdateRequest
 from conclave.v1.document_service_pb2_grpc import DocumentServiceStub
 from conclave.v1.messaging_pb2 import NewMessage
@@ -27,8 +29,6 @@ from conclave.v1.queue_service_pb2 import (
 from conclave.v1.queue_service_pb2_grpc import QueueServiceStub
 from conclave.v1.room_service_pb2 import CreateRoomRequest
 from conclave.v1.room_service_pb2_grpc import RoomServiceStub
-from pycrdt import Doc, Text
-
 from resume import Cluster, Session
 
 # Number of items per batch, and the pause between batches.

@@ -9,11 +9,12 @@ import random
 import time
 
 import grpc
+from google.rpc.error_details_pb2 import ErrorInfo
+from google.rpc.status_pb2 import Status
+
 from conclave.v1.session_pb2 import Hello, Ping, Subscribe
 from conclave.v1.session_service_pb2 import ClientFrame
 from conclave.v1.session_service_pb2_grpc import SessionServiceStub
-from google.rpc.error_details_pb2 import ErrorInfo
-from google.rpc.status_pb2 import Status
 
 # Status codes of transient failures. Any other code means the request was rejected, and retrying does not help.
 LOST = {
