@@ -1,15 +1,16 @@
 //! The codec of the generated services and clients.
 //!
-//! It encodes like `tonic-prost`. Decoding differs in one respect: undecodable bytes are reported as the sender's
-//! error, with the reason MALFORMED, whereas `tonic-prost` reports an internal error without a reason.
+//! It differs from `tonic-prost` in two respects:
+//!
+//! - Undecodable bytes are reported as the sender's error, with the reason MALFORMED, and not as an internal error.
+//! - The encoder reserves a message's whole size at once, so a batch of events is not copied while its buffer grows.
 
 use std::marker::PhantomData;
 
 use bytes::Buf;
 use prost::{DecodeError, Message};
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder};
-use tonic_prost::ProstEncoder;
+use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use crate::status::ApiError;
 use crate::v1::ErrorReason;
@@ -42,15 +43,29 @@ where
 {
     type Encode = T;
     type Decode = U;
-    type Encoder = ProstEncoder<T>;
+    type Encoder = MessageEncoder<T>;
     type Decoder = MessageDecoder<U>;
 
-    fn encoder(&mut self) -> ProstEncoder<T> {
-        ProstEncoder::default()
+    fn encoder(&mut self) -> MessageEncoder<T> {
+        MessageEncoder(PhantomData)
     }
 
     fn decoder(&mut self) -> MessageDecoder<U> {
         MessageDecoder(PhantomData)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct MessageEncoder<T>(PhantomData<T>);
+
+impl<T: Message> Encoder for MessageEncoder<T> {
+    type Item = T;
+    type Error = Status;
+
+    fn encode(&mut self, message: T, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        buffer.reserve(message.encoded_len());
+        message.encode_raw(buffer);
+        Ok(())
     }
 }
 
