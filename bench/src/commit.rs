@@ -2,7 +2,6 @@
 
 mod cost;
 mod cost_rows;
-mod shared_document;
 mod typing;
 mod writer;
 

@@ -15,6 +15,7 @@ pub mod process;
 pub mod progress;
 pub mod raw;
 pub mod receipts;
+pub mod shared_document;
 pub mod site;
 pub mod status;
 pub mod tampering;

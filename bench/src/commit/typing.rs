@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use conclave_tests::shared_document::{self, COMMIT_AUTHORS, EDITORS, Schedule};
 use hdrhistogram::Histogram;
 use tokio::time::timeout;
 
-use super::shared_document::{self, COMMIT_AUTHORS, EDITORS, Schedule};
 use crate::bench::{Bench, measurement_duration_from_env};
 use crate::load::LONGEST_US;
 use crate::report::{Row, Target};

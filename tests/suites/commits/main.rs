@@ -5,8 +5,6 @@
 
 mod chain;
 mod limits;
-#[path = "../../../bench/src/commit/shared_document.rs"]
-mod shared_document;
 mod typing;
 
 use std::time::Duration;

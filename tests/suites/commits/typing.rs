@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 
-use crate::shared_document::{COMMIT_AUTHORS, EDITORS, REFUSED_COMMIT_EVERY, Schedule, type_and_commit};
 use crate::{ROOM_ID, WITHIN, with_room};
+use conclave_tests::shared_document::{COMMIT_AUTHORS, EDITORS, REFUSED_COMMIT_EVERY, Schedule, type_and_commit};
 
 const KEYSTROKES: Schedule = Schedule { count: 50, interval: Duration::from_millis(40) };
 const COMMITS: Schedule = Schedule { count: 100, interval: Duration::from_millis(20) };

@@ -2,8 +2,6 @@
 //!
 //! Every author has its own Yjs replica, applies the updates of the others, and edits at random positions. Some commits
 //! have a condition that must fail. At the end, all replicas must have the same text as the server.
-//!
-//! The test suite `commits` compiles this file too, so the file must not use other modules of this crate.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -16,7 +14,6 @@ use conclave_proto::v1::{
     CommitCondition, CommitRequest, CommitResponse, CommitWrite, DescribeDocumentRequest, EntryRevision, ErrorReason,
     PushUpdateRequest, PutEntryRequest, Subscribe, commit_condition, commit_write,
 };
-use conclave_tests::editor::holds;
 use conclave_types::{Clocks, YjsClient};
 use conclave_workload::dice::Dice;
 use conclave_workload::news::{Assembly, News, ROOT, news, root_text_from_json};
@@ -26,6 +23,8 @@ use futures::future::try_join_all;
 use futures::stream::FuturesOrdered;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
+
+use crate::editor::holds;
 
 pub const EDITORS: usize = 10;
 /// Number of authors that take turns to commit, each with one commit in flight.
