@@ -208,7 +208,10 @@ mod tests {
     fn errors_carry_their_details_as_metadata() {
         let told = |error: ApiError| -> Vec<(&str, String)> { error.metadata.into_iter().collect() };
         let pair = |key, value: &str| (key, value.to_owned());
-        assert_eq!(told(ApiError::cursor_ahead(9, 7)), [pair("after_revision", "9"), pair("revision", "7")]);
+        assert_eq!(
+            told(ApiError::cursor_ahead(9, 7)),
+            [pair("after_revision", "9"), pair("field", "after_revision"), pair("revision", "7")]
+        );
         assert_eq!(told(ApiError::document_too_large(10, 11)), [pair("actual", "11"), pair("limit", "10")]);
         assert_eq!(told(ApiError::subscription_limit()), [pair("limit", "1000")]);
         assert_eq!(told(ApiError::participant_limit()), [pair("limit", "1000")]);
