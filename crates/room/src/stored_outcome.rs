@@ -140,7 +140,7 @@ fn write_kind_and_revision(writer: &mut Writer, kind: u8, revision: Revision) {
 }
 
 pub(crate) fn decode(bytes: Bytes) -> Result<Outcome, TableError> {
-    let mut reader = Reader::inner(bytes, "kept outcome");
+    let mut reader = Reader::inner(bytes, "stored outcome");
     let outcome = match reader.u8()? {
         COMMITTED => Outcome::Committed(commit::read(&mut reader)?),
         kind @ (CONDITION_REFUSED | WRITE_REFUSED) => {

@@ -92,7 +92,7 @@ annotations:
 {{- with .Values.config.cluster.project }} --project {{ . }}{{ end -}}
 {{- end -}}
 
-{{/* A quantity in bytes: Kubernetes gives back `1Ti` for `1024Gi`, and `1536Mi` for `1.5Gi`. */}}
+{{/* A quantity in bytes: Kubernetes returns `1Ti` for `1024Gi`, and `1536Mi` for `1.5Gi`. */}}
 {{- define "conclave.bytes" -}}
 {{- $decimal := dict "m" 0.001 "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 -}}
 {{- $binary := dict "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}

@@ -48,7 +48,7 @@ async fn checker_accepts_a_valid_history_and_rejects_each_mutation() {
     with_cluster(|cluster| async move {
         let mut clients = Vec::new();
         for participant in ["ann", "bob"] {
-            clients.push(cluster.lock().await.client_with_room(participant, "judged").await?);
+            clients.push(cluster.lock().await.client_with_room(participant, "checked").await?);
         }
         let history = record_history_without_faults(clients).await?;
         let demand = Demand::new(OPERATIONS);

@@ -58,7 +58,7 @@ impl CurrentEntryOutcomes {
 }
 
 impl Record for CurrentEntryOutcomes {
-    const NAME: &'static str = "kept outcomes";
+    const NAME: &'static str = "stored outcomes";
 
     fn write(&self, writer: &mut Writer) {
         writer.rest(self.encoded.written(&(0..self.encoded.len())));

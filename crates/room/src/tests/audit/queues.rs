@@ -173,7 +173,10 @@ impl QueueTables {
                 (None, indexed) => assert_eq!(indexed, None),
             }
         }
-        assert!(self.expiries.keys().all(|number| self.items.contains_key(number)), "the end of a life that is over");
+        assert!(
+            self.expiries.keys().all(|number| self.items.contains_key(number)),
+            "an expiry is indexed for an item that is gone"
+        );
     }
 
     /// Checks that each item group's record names the group's oldest item, and that all later items of the group are
