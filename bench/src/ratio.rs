@@ -18,8 +18,24 @@ impl Ratios {
         median(self.rounds.iter().copied())
     }
 
-    /// Formats all ratios in the order they were measured.
+    /// Returns a 95% confidence interval for the median, or `None` if there are too few rounds. The number of ratios
+    /// below the true median is binomial, so the interval needs no assumption about their distribution.
+    pub fn median_interval(&self) -> Option<(f64, f64)> {
+        const FEWEST_ROUNDS: usize = 15;
+        let (mut sorted, count) = (self.rounds.clone(), self.rounds.len());
+        if count < FEWEST_ROUNDS {
+            return None;
+        }
+        sorted.sort_by(f64::total_cmp);
+        let outside = ((count as f64 - 1.96 * (count as f64).sqrt() - 1.0) / 2.0) as usize;
+        Some((sorted[outside], sorted[count - 1 - outside]))
+    }
+
+    /// Formats all ratios in the order they were measured, or the interval of their median if there are many.
     pub fn each(&self) -> String {
+        if let Some((low, high)) = self.median_interval() {
+            return format!("median of {} turns, 95% interval {low:.2} to {high:.2}", self.rounds.len());
+        }
         let rounds: Vec<_> = self.rounds.iter().map(|ratio| format!("{ratio:.2}")).collect();
         format!("rounds {}", rounds.join(" "))
     }
@@ -41,6 +57,12 @@ mod tests {
         let ratios = Ratios::of([100.0, 10.0, 90.0], [50.0, 20.0, 30.0]);
         assert_eq!(ratios.median(), 2.0);
         assert_eq!(ratios.each(), "rounds 2.00 0.50 3.00");
+    }
+
+    #[test]
+    fn interval_of_35_ratios_goes_from_the_12th_to_the_24th() {
+        let ratios = Ratios::of((1..=35).rev().map(f64::from), [1.0; 35]);
+        assert_eq!(ratios.each(), "median of 35 turns, 95% interval 12.00 to 24.00");
     }
 
     #[test]

@@ -24,11 +24,13 @@ pub trait Cluster {
     async fn receive(&self, queue: &str) -> Result<Round>;
 }
 
-/// Runs one workload on a cluster. Each workload uses its own queue.
-pub async fn work(cluster: &impl Cluster, work: Work) -> Result<Round> {
+/// Runs one workload on a cluster. Each workload uses its own queue, whose name ends with `suffix`.
+pub async fn work(cluster: &impl Cluster, work: Work, suffix: &str) -> Result<Round> {
     match work {
-        Work::Send { clients, window } => cluster.send(&format!("send-{clients}-{window}"), clients, window).await,
-        Work::Receive => cluster.receive("receive").await,
+        Work::Send { clients, window } => {
+            cluster.send(&format!("send-{clients}-{window}{suffix}"), clients, window).await
+        }
+        Work::Receive => cluster.receive(&format!("receive{suffix}")).await,
     }
 }
 

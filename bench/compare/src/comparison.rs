@@ -15,6 +15,8 @@ use crate::work::{System, WORKS, Work};
 
 /// Default number of rounds; `CONCLAVE_BENCH_ROUNDS` overrides it.
 pub const ROUNDS: usize = 5;
+/// Number of times that two builds take turns at each workload before their clusters are replaced.
+const PAIRS_PER_ROUND: usize = 7;
 /// Time limit for one system's run in a round; a system that exceeds it counts as hung.
 pub const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
@@ -63,14 +65,42 @@ pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     order.insert(1.min(order.len()), System::Ours);
     let all = run_systems_alternately(ROUNDS, &order, System::name, turn).await?;
     let (ours, peers): (Vec<_>, Vec<_>) = all.into_iter().partition(|turns| turns.system == System::Ours);
+    Ok(rows(&ours[0], &peers))
+}
+
+/// Measures this build and an earlier build. A difference of 5% is smaller than the machine's drift between two rounds,
+/// so both clusters run at the same time and take many short turns at each workload.
+pub async fn run_beside_earlier_build() -> Result<Vec<Row>> {
+    let mut results = [System::Ours, System::Before].map(|system| Works { system, turns: Vec::new() });
+    let rounds = rounds(ROUNDS)?;
+    for round in 1..=rounds {
+        println!("round {round} of {rounds}: both builds");
+        let clusters = [Ours::start().await?, Ours::before().await?];
+        for pair in 0..PAIRS_PER_ROUND {
+            let mut measured = [Vec::new(), Vec::new()];
+            // The builds take turns at going first, because the second one runs beside the first one's compactions.
+            let order = if (round + pair) % 2 == 0 { [0, 1] } else { [1, 0] };
+            for (one, build) in WORKS.into_iter().flat_map(|one| order.map(|build| (one, build))) {
+                let suffix = format!("-{pair}");
+                let turn = tokio::time::timeout(TURN_TIMEOUT, work(&clusters[build], one, &suffix)).await;
+                let name = results[build].system.name();
+                measured[build].push(turn.with_context(|| format!("{name} does not end its turn"))?.context(name)?);
+            }
+            results.iter_mut().zip(measured).for_each(|(results, measured)| results.turns.push(measured));
+        }
+    }
+    Ok(rows(&results[0], &results[1..]))
+}
+
+fn rows(ours: &Works, peers: &[Works]) -> Vec<Row> {
     let mut rows = Vec::new();
-    for peer in &peers {
-        rows.extend(WORKS.iter().enumerate().map(|(place, work)| ratio(place, *work, &ours[0], peer)));
+    for peer in peers {
+        rows.extend(WORKS.iter().enumerate().map(|(place, work)| ratio(place, *work, ours, peer)));
     }
     for (place, work) in WORKS.into_iter().enumerate() {
-        rows.extend(ours.iter().chain(&peers).flat_map(|turns| figures(place, work, turns)));
+        rows.extend([ours].into_iter().chain(peers).flat_map(|turns| figures(place, work, turns)));
     }
-    Ok(rows)
+    rows
 }
 
 async fn turn(system: System) -> Result<Vec<Round>> {
@@ -85,7 +115,7 @@ async fn turn(system: System) -> Result<Vec<Round>> {
 async fn works(cluster: impl Cluster) -> Result<Vec<Round>> {
     let mut rounds = Vec::with_capacity(WORKS.len());
     for one in WORKS {
-        rounds.push(work(&cluster, one).await.with_context(|| format!("{}, {}", one.title(), one.config()))?);
+        rounds.push(work(&cluster, one, "").await.with_context(|| format!("{}, {}", one.title(), one.config()))?);
     }
     Ok(rounds)
 }
