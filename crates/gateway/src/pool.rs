@@ -101,14 +101,16 @@ impl HostConnections {
     fn new(address: &str, network: &Network) -> Option<Self> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .ok()?
-            .connect_timeout(CONNECT_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
-        let connection = || Connection { channel: network.connect_lazy_coalescing(&endpoint), streams: Arc::default() };
+        let connection = || Connection {
+            channel: network.connect_lazy_coalescing(&endpoint, CONNECT_TIMEOUT),
+            streams: Arc::default(),
+        };
         Some(HostConnections { connections: (0..CONNECTIONS_PER_HOST).map(|_| connection()).collect() })
     }
 
@@ -167,6 +169,18 @@ mod tests {
         for _ in 0..2 {
             assert_eq!(pool.call(&address, request()).await.unwrap_err(), Failure::NotSent);
         }
+    }
+
+    #[tokio::test]
+    async fn connection_that_times_out_is_reported_as_not_sent() {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        // Linux ignores further connection attempts once one connection waits in a backlog of size 0.
+        let listener = socket.listen(0).unwrap();
+        let address = listener.local_addr().unwrap();
+        let _waiting = tokio::net::TcpStream::connect(address).await.unwrap();
+        let request = http::Request::post("/conclave.v1.RoomService/GetRoom").body(Body::empty()).unwrap();
+        assert_eq!(Pool::default().call(&address.to_string().into(), request).await.unwrap_err(), Failure::NotSent);
     }
 
     #[tokio::test]

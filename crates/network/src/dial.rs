@@ -4,11 +4,14 @@ use std::fmt;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use http::Uri;
+use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint, Error};
+use tower::util::MapResponse;
 use tower::{Service, service_fn};
 
 use crate::{Coalescing, Connection};
@@ -60,24 +63,20 @@ impl Network {
 
     /// Like [`Network::connect_lazy`], for a connection that carries many small messages of concurrent streams. The
     /// connection [combines](Coalescing) small writes. The endpoint's TCP settings have no effect.
-    pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint) -> Channel {
+    ///
+    /// `endpoint` must have no connect timeout of its own. tonic does not report that timeout as a `ConnectError` if the
+    /// connector is not its own, so the caller could not tell that its request was never sent.
+    pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint, connect_timeout: Duration) -> Channel {
         match self {
-            Network::System => endpoint.connect_with_connector_lazy(connector(Arc::new(CoalescingTcp))),
-            Network::Other(_) => self.connect_lazy(endpoint),
+            Network::System => {
+                let mut tcp = HttpConnector::new();
+                tcp.set_nodelay(true);
+                tcp.set_connect_timeout(Some(connect_timeout));
+                let coalescing = |stream: TokioIo<TcpStream>| TokioIo::new(Coalescing::new(stream.into_inner()));
+                endpoint.connect_with_connector_lazy(MapResponse::new(tcp, coalescing))
+            }
+            Network::Other(_) => self.connect_lazy(&endpoint.clone().connect_timeout(connect_timeout)),
         }
-    }
-}
-
-struct CoalescingTcp;
-
-impl Dial for CoalescingTcp {
-    fn dial(&self, address: &str) -> Dialing {
-        let address = address.to_owned();
-        Box::pin(async move {
-            let stream = TcpStream::connect(address).await?;
-            stream.set_nodelay(true)?;
-            Ok(Box::new(Coalescing::new(stream)) as Box<dyn Connection>)
-        })
     }
 }
 

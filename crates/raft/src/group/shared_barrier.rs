@@ -39,7 +39,7 @@ impl SharedBarrier {
         let has_started = Arc::new(AtomicBool::new(false));
         let (starts, confirm) = (has_started.clone(), confirm());
         let confirmation = async move {
-            // Awaiting the running confirmation also polls it, so a read whose task is busy elsewhere blocks no other.
+            // Awaiting the running confirmation also polls it, so it ends even if its own reads are not polled.
             let previous = match running.filter(|running| running.peek().is_none()) {
                 Some(running) => running.await,
                 None => Ok(()),
