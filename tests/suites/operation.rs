@@ -108,9 +108,16 @@ impl Terminal {
 
     /// Reads output until a line contains all of `parts`.
     async fn until(&mut self, parts: &[&str]) -> Result<()> {
+        self.until_one_of(&[parts]).await
+    }
+
+    /// Reads output until a line contains all parts of one alternative. Prints the lines, which a failed test shows.
+    async fn until_one_of(&mut self, alternatives: &[&[&str]]) -> Result<()> {
+        eprintln!("waiting for {alternatives:?}");
         loop {
-            let line = self.lines.next_line().await?.with_context(|| format!("it ended before {parts:?}"))?;
-            if parts.iter().all(|part| line.contains(part)) {
+            let line = self.lines.next_line().await?.with_context(|| format!("it ended before {alternatives:?}"))?;
+            eprintln!("  {line}");
+            if alternatives.iter().any(|parts| parts.iter().all(|part| line.contains(part))) {
                 return Ok(());
             }
         }
@@ -148,11 +155,13 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         says(&printed(&typed("conclave status").output().await?)?, &["HOST", "serving"])?;
         let mut attached = Terminal::open(typed(attach))?;
         attached.until(&["dev", "user"]).await?;
-        watching.until(&["dev  attached"]).await?;
+        // After a change of leader, the watcher gets the list of participants instead of the changes that it missed.
+        watching.until_one_of(&[&["dev  attached"], &["snapshot", "dev"]]).await?;
         attached.interrupt().await?;
-        watching.until(&["dev  detached"]).await?;
+        watching.until_one_of(&[&["dev  detached"], &["snapshot", "nobody"]]).await?;
         watching.interrupt().await?;
         let folder = dev.folder.clone();
+        eprintln!("stopping the cluster");
         dev.stop().await?;
         ensure!(!folder.exists(), "{} was left behind", folder.display());
         Ok(())
