@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use anyhow::{Context, Result};
 
 use crate::cargo::{Cargo, SELECTION};
-use crate::{layering, links, prose, sizes};
+use crate::programs::CARGO_DENY;
+use crate::{deny, layering, links, prose, sizes};
 
 /// Environment variable that makes golden tests rewrite their expected files.
 const REWRITE: &str = "CONCLAVE_REWRITE";
@@ -67,6 +68,11 @@ pub fn check(cargo: &Cargo) -> Result<ExitCode> {
         if !found.is_empty() {
             failed.push(name);
         }
+    }
+    println!("== {}", deny::CHECK_NAME);
+    let rules_hold = CARGO_DENY.installed(&cargo.tools()).and_then(|program| deny::rules_hold(cargo, &program));
+    if !rules_hold.inspect_err(|error| println!("{error:#}")).unwrap_or(false) {
+        failed.push(deny::CHECK_NAME);
     }
     for check in &CHECKS {
         println!("== {}", check.name);

@@ -8,10 +8,11 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 13] = [
+const RUNS: [&str; 14] = [
     "all",
     "curves",
     "commit",
+    "tls",
     "yjs",
     "nats",
     "nats sustained",

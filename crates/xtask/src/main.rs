@@ -10,6 +10,7 @@ mod checkout;
 mod checks;
 mod clients;
 mod comparison;
+mod deny;
 mod everything;
 mod layering;
 mod leash;
@@ -19,6 +20,7 @@ mod mutations;
 mod pack_release;
 mod packages;
 mod page;
+mod programs;
 mod prose;
 mod released;
 mod repeat;
@@ -57,7 +59,9 @@ cargo xtask <task>
                         the seeds that catch each planted bug; --expiries lets leases expire while leaders are killed
   fuzz [--minutes N] [--seed S]
                         fuzz updates, messages, frames and log entries for N minutes and write a report
-  ci                    check format, lints, documentation, layering, generated files and links; writes nothing
+  ci                    check format, lints, documentation, layering, generated files, links and the rules of deny.toml;
+                        changes no file
+  advisories            check third-party crates for known vulnerabilities; needs the internet
   fix                   apply automatic fixes and rewrite the generated files
   sample --seed N       print 100 random sentences and names, to test whether readers understand them
   bench [what]          build, then run the load generator; arguments go to it
@@ -70,7 +74,7 @@ cargo xtask <task>
   package               build, then make a release archive and a Debian package
   page                  rebuild the web page that `dev` serves; needs Node
   released              build version 0.1.0 once, for the upgrade tests
-  setup                 install the tools for building and fault injection; other tasks install what they need
+  setup                 install the tools for building, checking and testing; other tasks install what they need
 
 CARGO_TARGET_DIR sets the build directory; the default is ${XDG_CACHE_HOME:-~/.cache}/conclave/target.
 ";
@@ -107,6 +111,7 @@ fn run() -> Result<ExitCode> {
         "fuzz" => reports::fuzz(&prepared(Purpose::Build)?, &rest),
         "sim" => simulation::run(&prepared(Purpose::Build)?, &rest),
         "ci" => checks::check(&prepared(Purpose::Build)?),
+        "advisories" => deny::advisories(&Cargo::find()?),
         "sample" => prose::sample::run(Cargo::find()?.root(), &rest),
         "fix" => checks::fix(&prepared(Purpose::Build)?),
         "bench" if rest.first().is_some_and(|what| what == "everything") => everything::run(),
@@ -117,11 +122,7 @@ fn run() -> Result<ExitCode> {
         "package" => pack_release::run(&prepared(Purpose::Build)?),
         "page" => page::run(&Cargo::find()?),
         "released" => released::run(&prepared(Purpose::Build)?),
-        "setup" => {
-            prepared(Purpose::Faults)?;
-            println!("everything the build needs is here");
-            Ok(ExitCode::SUCCESS)
-        }
+        "setup" => install_programs(&prepared(Purpose::Faults)?),
         "" | "help" | "--help" | "-h" => {
             print!("{USAGE}");
             Ok(ExitCode::SUCCESS)
@@ -135,6 +136,18 @@ fn run() -> Result<ExitCode> {
 fn prepared(purpose: Purpose) -> Result<Cargo> {
     setup::run(purpose)?;
     Cargo::find()
+}
+
+/// Installs the pinned programs and prints their paths. A missing program is no failure, because the build needs none.
+fn install_programs(cargo: &Cargo) -> Result<ExitCode> {
+    for program in programs::ALL {
+        match program.installed(&cargo.tools()) {
+            Ok(path) => println!("found {}", path.display()),
+            Err(error) => eprintln!("{error:#}"),
+        }
+    }
+    println!("everything the build needs is here");
+    Ok(ExitCode::SUCCESS)
 }
 
 fn dev(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {

@@ -46,6 +46,13 @@ pub const BROWSER: Pins = Pins {
     folder: "tests/browser",
     files: &["package.json", "package-lock.json"],
 };
+/// An OpenID Connect provider for the `oidc` suite.
+pub const IDENTITY: Pins = Pins {
+    name: "identity",
+    variable: "CONCLAVE_IDENTITY",
+    folder: "tests/identity",
+    files: &["package.json", "package-lock.json"],
+};
 /// The web page's dependencies and build tools.
 pub const PAGE: Pins = Pins {
     name: "page",
@@ -71,7 +78,7 @@ pub const CHART: Pins = Pins {
 };
 
 /// The package sets whose folders are passed to the tests.
-pub const FOR_TESTS: [&Pins; 4] = [&EDITORS, &BROWSER, &PAGE, &CHART];
+pub const FOR_TESTS: [&Pins; 5] = [&EDITORS, &BROWSER, &IDENTITY, &PAGE, &CHART];
 
 impl Pins {
     /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed

@@ -5,6 +5,7 @@
 //! - Suites that inject network, disk and clock faults need system tools, and are skipped if the tools are missing.
 //! - Tests that need Chromium or Node are skipped if that program is missing. This module does not install Node (see
 //!   [`crate::packages`]).
+//! - cargo-deny and grpcurl have no Debian package (see [`crate::programs`]).
 //! - Products that Conclave is benchmarked against, such as RabbitMQ, are installed only when that benchmark runs.
 
 use std::path::{Path, PathBuf};
@@ -59,7 +60,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 13] = [
+const NEEDS: [Need; 14] = [
     required(Purpose::Trial, "a C compiler", "gcc", || on_path("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || on_path("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -69,6 +70,7 @@ const NEEDS: [Need; 13] = [
     wanted(Purpose::Faults, "mkfs.ext4", "e2fsprogs", || on_path("mkfs.ext4")),
     wanted(Purpose::Faults, "faketime", "faketime", || on_path("faketime")),
     wanted(Purpose::Faults, "protoc with its protos", "protobuf-compiler libprotobuf-dev", has_protoc),
+    wanted(Purpose::Faults, "openssl", "openssl", || on_path("openssl")),
     wanted(Purpose::Faults, "Prometheus", "prometheus", || on_path("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || on_path("chromium")),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),

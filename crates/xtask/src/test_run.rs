@@ -15,8 +15,9 @@ use anyhow::Result;
 use crate::bounded::{self, End};
 use crate::cargo::{Artifacts, Build, Cargo, SELECTION, TestExecutable, parse_artifacts};
 use crate::packages::Pins;
+use crate::programs::{CARGO_DENY, GRPCURL, GRPCURL_VARIABLE};
 use crate::tally::Tally;
-use crate::{clients, layering, packages, released};
+use crate::{clients, deny, layering, packages, released};
 
 /// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that the results are still printed.
 const RUN_LIMIT: Duration = Duration::from_secs(80 * 60);
@@ -61,6 +62,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     cargo.ensure_disk_space()?;
     let mut run = Run { cargo, filters, deadline, tally: Tally::default(), failures: Vec::new() };
     run.layering()?;
+    run.third_party_rules()?;
     run.run_pure_crate_tests()?;
     run.simulation()?;
     // Build the fault-injection binary first and the normal binary last, because both builds write to the same path.
@@ -88,6 +90,25 @@ impl Run<'_> {
         }
         let kept = violations.is_empty();
         self.record("layering", if kept { Tally::ONE_PASSED } else { Tally::ONE_FAILED }, kept);
+        Ok(())
+    }
+
+    /// Checks the rules of `deny.toml`, counted as one test. The test is skipped if cargo-deny cannot be installed.
+    fn third_party_rules(&mut self) -> Result<()> {
+        if !self.filters.is_empty() {
+            return Ok(());
+        }
+        println!("== {}", deny::CHECK_NAME);
+        match CARGO_DENY.installed(&self.cargo.tools()) {
+            Ok(program) => {
+                let passed = deny::rules_hold(self.cargo, &program)?;
+                self.record(deny::CHECK_NAME, if passed { Tally::ONE_PASSED } else { Tally::ONE_FAILED }, passed);
+            }
+            Err(error) => {
+                println!("skipped: {}: {error:#}", deny::CHECK_NAME);
+                self.tally.skipped += 1;
+            }
+        }
         Ok(())
     }
 
@@ -232,11 +253,15 @@ impl Run<'_> {
     }
 }
 
-/// Prepares the suites' external dependencies: packages, clients in other languages, and the first release. Returns
-/// each path with the environment variable that passes it to the tests.
+/// Prepares the suites' external dependencies: packages, grpcurl, clients in other languages, and the first release.
+/// Returns each path with the environment variable that passes it to the tests.
 pub fn prepare_suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     let found = |pins: &Pins| Some((pins.variable, pins.found(cargo.root(), &cargo.tools())?));
     let mut suite_dependencies: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
+    match GRPCURL.installed(&cargo.tools()) {
+        Ok(program) => suite_dependencies.push((GRPCURL_VARIABLE, program)),
+        Err(error) => eprintln!("{error:#}"),
+    }
     match clients::built(cargo.root(), &cargo.tools()) {
         Ok(folder) => suite_dependencies.push((clients::VARIABLE, folder)),
         Err(error) => eprintln!("the clients in other languages cannot be built: {error:#}"),
