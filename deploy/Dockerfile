@@ -23,6 +23,8 @@ FROM debian:${DEBIAN}-slim
 # A new volume mounted at /data inherits this directory's owner.
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
+# The slim image has no root certificates. Conclave needs them to verify gateways and identity providers.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 ARG VERSION=0.1.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \

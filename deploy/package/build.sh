@@ -49,6 +49,7 @@ Architecture: $architecture
 Maintainer: Conclave maintainers
 Installed-Size: $installed_kib
 Depends: adduser, libc6 (>= $libc), libgcc-s1, libstdc++6 (>= $libstdcxx)
+Recommends: ca-certificates
 Section: net
 Priority: optional
 Description: self-hosted cluster of rooms

@@ -35,6 +35,50 @@ clusterToken:
   # generated at installation and kept.
   value: ""
 
+# TLS inside Conclave. docs/kubernetes.md describes the certificates and the move of a running cluster to TLS. Each of
+# the two parts has a `source` of certificates:
+#   none         plain text
+#   certManager  the chart requests the certificates from cert-manager
+#   secrets      existing Secrets hold them, under the keys tls.crt, tls.key and ca.crt
+#   generated    the chart generates a CA and certificates, for a trial; not for tools that only render the manifests
+tls:
+  # Mutual TLS on the hosts' port, which hosts, gateways and operator commands connect to.
+  nodes:
+    source: none
+    # accept: hosts serve TLS and plain text, and nodes connect in plain text.
+    # prefer: hosts serve both, and nodes connect with TLS.
+    # require: TLS only. A running cluster must go through accept and prefer first.
+    mode: require
+    # Allows an upgrade that skips a mode or changes the source. The cluster is then unavailable while its pods restart.
+    allowDowntime: false
+    # For certManager: the issuer, such as {name: conclave-nodes, kind: Issuer}. It must fill in ca.crt. Hosts accept
+    # every client certificate of its CA, so use the CA for nothing else.
+    issuerRef: {}
+    # For secrets: one Secret for each host, in the order of the hosts, and one for all gateways.
+    hostSecrets: []
+    gatewaySecret: ""
+  # TLS on the gateways' port, which clients connect to.
+  clients:
+    source: none
+    # Serves plain text on the same port too, until all clients have moved to TLS.
+    acceptPlain: false
+    # For certManager: the issuer, such as {name: letsencrypt, kind: ClusterIssuer}.
+    issuerRef: {}
+    # For certManager: the names in the certificate; defaults to the names of the gateways' Service.
+    # For generated: names in addition to those of the Service and localhost.
+    dnsNames: []
+    # For secrets: the Secret with the gateways' certificate.
+    secret: ""
+    # Set this if a public CA issues the certificate. The Secret then needs no ca.crt.
+    publicCa: false
+    # Address that `helm test` and the installation notes use, such as https://rooms.example.org. The certificate must
+    # be valid for it. Defaults to https://<gateways' Service>.<namespace>:<gateways.service.grpcPort>.
+    address: ""
+    # Secret with a ca.crt. If set, clients must present a certificate from that CA in addition to their token.
+    clientCaSecret: ""
+    # Secret with the client certificate for `helm test`; required with clientCaSecret.
+    testSecret: ""
+
 # Options of the conclave binary, named as in deploy/conclave.toml, such as `election_max_ms: 1500`. Options that are
 # not set keep the binary's default.
 config:
@@ -126,7 +170,10 @@ gateways:
     # editors.
     grpcPort: 7080
     httpPort: 80
-    # Some Gateway API implementations allow WebSockets only if this is `kubernetes.io/ws`.
+    # Defaults to `kubernetes.io/h2c`, or to `https` if the gateways serve only TLS.
+    grpcAppProtocol: ""
+    # Some Gateway API implementations allow WebSockets only if this is `kubernetes.io/ws`. If the gateways serve only
+    # TLS, `http` becomes `https` and `kubernetes.io/ws` becomes `kubernetes.io/wss`.
     httpAppProtocol: http
     # For NodePort and LoadBalancer services. With 0 or an empty string, Kubernetes chooses.
     grpcNodePort: 0
@@ -159,8 +206,7 @@ gateways:
   initContainers: []
   sidecars: []
 
-# Conclave does not support TLS yet. Terminate client TLS in front of the gateways; TLS between nodes needs a service
-# mesh.
+# An Ingress in front of the gateways. With tls.clients, its controller needs annotations to connect to them with TLS.
 ingress:
   enabled: false
   className: ""
@@ -193,10 +239,11 @@ httpRoute:
     request: 0s
   annotations: {}
 
-# Allows only pods of this release to reach the hosts, because the hosts' port has no TLS.
+# Allows only pods of this release to reach the hosts.
 networkPolicy:
   enabled: true
-  # Additional NetworkPolicy peers that may reach the hosts to scrape /metrics. Node-to-node traffic uses the same port.
+  # Additional NetworkPolicy peers that may reach the hosts to scrape /metrics. Unless hosts serve only TLS, these
+  # peers also reach the port for node-to-node traffic.
   metricsFrom: []
 
 # Resources for the Prometheus Operator and Grafana. Prometheus can reach hosts only if networkPolicy.metricsFrom allows

@@ -7,6 +7,7 @@ metadata:
 automountServiceAccountToken: false
 {{- end }}
 {{- if .Values.networkPolicy.enabled }}
+{{- $tls := include "conclave.tls" . | fromJson }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -25,7 +26,15 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
-        {{- with .Values.networkPolicy.metricsFrom }}
+    {{- with .Values.networkPolicy.metricsFrom }}
+        {{- if not $tls.nodes.only }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+    {{- if $tls.nodes.enabled }}
+    - ports:
+        - port: host-probes
+      from:
+        {{- toYaml . | nindent 8 }}
+    {{- end }}
+    {{- end }}
 {{- end }}

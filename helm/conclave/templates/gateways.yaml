@@ -1,5 +1,24 @@
 {{- $gateways := .Values.gateways }}
 {{- $service := $gateways.service }}
+{{- $tls := include "conclave.tls" . | fromJson }}
+{{- $probePort := $tls.clients.enabled | ternary 7081 7080 }}
+{{- $grpcProtocol := $service.grpcAppProtocol | default ($tls.clients.only | ternary "https" "kubernetes.io/h2c") }}
+{{- $httpProtocol := $service.httpAppProtocol | default "http" }}
+{{- if $tls.clients.only }}
+{{- $httpProtocol = get (dict "http" "https" "kubernetes.io/ws" "kubernetes.io/wss") $httpProtocol | default $httpProtocol }}
+{{- end }}
+{{- $tlsVolumes := list }}
+{{- if $tls.nodes.enabled }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
+{{- end }}
+{{- if $tls.clients.enabled }}
+{{- /* The gateway does not read ca.crt; client commands in its container do. */}}
+{{- $keys := concat (list "tls.crt" "tls.key") (empty $tls.clients.publicCa | ternary (list "ca.crt") list) }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "clients" "secret" $tls.clients.secret "keys" $keys) }}
+{{- end }}
+{{- with $tls.clients.clientCaSecret }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "client-ca" "secret" . "keys" (list "ca.crt")) }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,14 +45,14 @@ spec:
       {{- with $service.grpcNodePort }}
       nodePort: {{ . }}
       {{- end }}
-      appProtocol: kubernetes.io/h2c
+      appProtocol: {{ $grpcProtocol }}
     - name: http
       port: {{ $service.httpPort }}
       targetPort: clients
       {{- with $service.httpNodePort }}
       nodePort: {{ . }}
       {{- end }}
-      appProtocol: {{ $service.httpAppProtocol | default "http" }}
+      appProtocol: {{ $httpProtocol }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -91,8 +110,29 @@ spec:
               value: {{ include "conclave.hostAddresses" . | quote }}
             - name: CONCLAVE_GATEWAY_LISTEN
               value: 0.0.0.0:7080
+            {{- if or (not $tls.clients.only) (has $tls.nodes.mode (list "none" "accept")) }}
             - name: CONCLAVE_GATEWAY_INSECURE
               value: "true"
+            {{- end }}
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
+            {{- end }}
+            {{- if $tls.clients.enabled }}
+            - name: CONCLAVE_GATEWAY_TLS_CERT
+              value: /etc/conclave-tls/clients/tls.crt
+            - name: CONCLAVE_GATEWAY_TLS_KEY
+              value: /etc/conclave-tls/clients/tls.key
+            {{- if $tls.clients.clientCaSecret }}
+            - name: CONCLAVE_GATEWAY_TLS_CLIENT_CA
+              value: /etc/conclave-tls/client-ca/ca.crt
+            {{- end }}
+            {{- if $tls.clients.acceptPlain }}
+            - name: CONCLAVE_GATEWAY_TLS_ACCEPT_PLAIN
+              value: "true"
+            {{- end }}
+            - name: CONCLAVE_GATEWAY_PROBE_LISTEN
+              value: 0.0.0.0:7081
+            {{- end }}
             {{- with include "conclave.variables" (dict "section" "gateway" "options" .Values.config.gateway) | trim }}
             {{- . | nindent 12 }}
             {{- end }}
@@ -106,24 +146,28 @@ spec:
           ports:
             - name: clients
               containerPort: 7080
+            {{- if $tls.clients.enabled }}
+            - name: gateway-probes
+              containerPort: 7081
+            {{- end }}
           # Ready once a host has answered: a gateway that reaches none gets no clients and replaces nobody, and is not
           # killed for it.
           startupProbe:
             grpc:
-              port: 7080
+              port: {{ $probePort }}
               service: live
             periodSeconds: 1
             timeoutSeconds: 5
             failureThreshold: 60
           readinessProbe:
             grpc:
-              port: 7080
+              port: {{ $probePort }}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 2
           livenessProbe:
             grpc:
-              port: 7080
+              port: {{ $probePort }}
               service: live
             periodSeconds: 20
             timeoutSeconds: 15
@@ -139,6 +183,9 @@ spec:
             {{- toYaml $gateways.resources | nindent 12 }}
           volumeMounts:
             {{- include "conclave.tokenMount" . | nindent 12 }}
+            {{- range $tlsVolumes }}
+            {{- include "conclave.tlsMount" .name | nindent 12 }}
+            {{- end }}
             {{- with $gateways.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -147,6 +194,9 @@ spec:
         {{- end }}
       volumes:
         {{- include "conclave.tokenVolume" . | nindent 8 }}
+        {{- range $tlsVolumes }}
+        {{- include "conclave.tlsVolume" . | nindent 8 }}
+        {{- end }}
         {{- with $gateways.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

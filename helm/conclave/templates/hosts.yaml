@@ -1,4 +1,8 @@
 {{- $hosts := .Values.hosts }}
+{{- $tls := include "conclave.tls" . | fromJson }}
+{{- $probePort := $tls.nodes.enabled | ternary "host-probes" "nodes" }}
+{{- /* The next upgrade reads this annotation to detect a change of the source. */}}
+{{- $annotations := $tls.nodes.enabled | ternary (dict "conclave/node-tls-source" $tls.nodes.source) dict }}
 {{- $storage := merge (dict) $hosts.storage (dict "accessMode" "ReadWriteOnce") }}
 {{- $addresses := include "conclave.hostAddresses" . }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "conclave.host" .) }}
@@ -38,7 +42,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "conclave.metadata" (dict "root" . "name" (include "conclave.host" .) "component" "host") | nindent 2 }}
+  {{- include "conclave.metadata" (dict "root" . "name" (include "conclave.host" .) "component" "host" "annotations" $annotations) | nindent 2 }}
 spec:
   serviceName: {{ include "conclave.hosts" . }}
   replicas: {{ $hosts.count }}
@@ -83,9 +87,14 @@ spec:
             matchLabels:
               {{- include "conclave.release" . | nindent 14 }}
               app.kubernetes.io/component: host
-      {{- with $hosts.initContainers }}
+      {{- if or $tls.nodes.enabled $hosts.initContainers }}
       initContainers:
+        {{- if $tls.nodes.enabled }}
+        {{- include "conclave.certificateSidecar" . | nindent 8 }}
+        {{- end }}
+        {{- with $hosts.initContainers }}
         {{- toYaml . | nindent 8 }}
+        {{- end }}
       {{- end }}
       containers:
         - name: host
@@ -104,8 +113,18 @@ spec:
               value: $(POD_NAME).{{ include "conclave.hosts" . }}:7100
             - name: CONCLAVE_HOST_LISTEN
               value: 0.0.0.0:7100
+            {{- if not $tls.nodes.only }}
             - name: CONCLAVE_HOST_INSECURE
               value: "true"
+            {{- end }}
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 12 }}
+            - name: CONCLAVE_HOST_PROBE_LISTEN
+              value: 0.0.0.0:7101
+            # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
+            - name: CONCLAVE_GATEWAY_HOSTS
+              value: $(POD_NAME).{{ include "conclave.hosts" . }}:7100
+            {{- end }}
             - name: CONCLAVE_HOST_DATA
               value: /data
             {{- with $hosts.zoneLabel }}
@@ -130,26 +149,30 @@ spec:
           ports:
             - name: nodes
               containerPort: 7100
+            {{- if $tls.nodes.enabled }}
+            - name: host-probes
+              containerPort: 7101
+            {{- end }}
           # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
           # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
           startupProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: {{ $probePort }}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: {{ max 1 (div $hosts.startWithinSeconds 5) }}
           readinessProbe:
             httpGet:
               path: /ready
-              port: nodes
+              port: {{ $probePort }}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           livenessProbe:
             httpGet:
               path: /metrics
-              port: nodes
+              port: {{ $probePort }}
             periodSeconds: 20
             timeoutSeconds: 15
             failureThreshold: 6
@@ -159,6 +182,9 @@ spec:
             - name: data
               mountPath: /data
             {{- include "conclave.tokenMount" . | nindent 12 }}
+            {{- if $tls.nodes.enabled }}
+            {{- include "conclave.tlsMount" "nodes" | nindent 12 }}
+            {{- end }}
             {{- with $hosts.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -167,6 +193,9 @@ spec:
         {{- end }}
       volumes:
         {{- include "conclave.tokenVolume" . | nindent 8 }}
+        {{- if $tls.nodes.enabled }}
+        {{- include "conclave.hostTlsVolumes" . | nindent 8 }}
+        {{- end }}
         {{- with $hosts.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

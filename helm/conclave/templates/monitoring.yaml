@@ -3,9 +3,11 @@
 {{- $job := printf "job=\"%s/%s\"" .Release.Namespace $name }}
 {{- with $monitoring.podMonitor }}
 {{- if .enabled }}
-{{- $ports := list "nodes" }}
+{{- $tls := include "conclave.tls" $ | fromJson }}
+{{- /* The main ports are scraped while they accept plain text, because pods from before the move to TLS have no other. */}}
+{{- $ports := list ($tls.nodes.only | ternary "host-probes" "nodes") }}
 {{- if $.Values.config.gateway.metrics }}
-{{- $ports = append $ports "clients" }}
+{{- $ports = append $ports ($tls.clients.only | ternary "gateway-probes" "clients") }}
 {{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1

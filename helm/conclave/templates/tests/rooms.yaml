@@ -1,4 +1,16 @@
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $tls := include "conclave.tls" . | fromJson }}
+{{- $tlsVolumes := list }}
+{{- if $tls.nodes.enabled }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "nodes" "secret" $tls.nodes.gatewaySecret "keys" (list "tls.crt" "tls.key" "ca.crt")) }}
+{{- end }}
+{{- $privateCa := and $tls.clients.enabled (not $tls.clients.publicCa) }}
+{{- if $privateCa }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "clients" "secret" $tls.clients.secret "keys" (list "ca.crt")) }}
+{{- end }}
+{{- with $tls.clients.testSecret }}
+{{- $tlsVolumes = append $tlsVolumes (dict "name" "test" "secret" . "keys" (list "tls.crt" "tls.key")) }}
+{{- end }}
 apiVersion: v1
 kind: Pod
 metadata:
@@ -21,11 +33,28 @@ spec:
           conclave rooms delete "$room"
       env:
         - name: CONCLAVE_ADDRESS
+          {{- if $tls.clients.enabled }}
+          value: {{ $tls.clients.url }}
+          {{- else }}
           value: http://{{ include "conclave.gateway" . }}:{{ .Values.gateways.service.httpPort }}
+          {{- end }}
         - name: CONCLAVE_GATEWAY_HOSTS
           value: {{ include "conclave.hostAddresses" . | quote }}
         - name: CONCLAVE_CLUSTER_TOKEN_FILE
           value: /etc/conclave/token
+        {{- if $tls.nodes.enabled }}
+        {{- include "conclave.nodeTlsVariables" $tls.nodes | nindent 8 }}
+        {{- end }}
+        {{- if $privateCa }}
+        - name: CONCLAVE_TLS_CA
+          value: /etc/conclave-tls/clients/ca.crt
+        {{- end }}
+        {{- if $tls.clients.testSecret }}
+        - name: CONCLAVE_TLS_CERT
+          value: /etc/conclave-tls/test/tls.crt
+        - name: CONCLAVE_TLS_KEY
+          value: /etc/conclave-tls/test/tls.key
+        {{- end }}
       resources:
         requests:
           cpu: 50m
@@ -34,5 +63,11 @@ spec:
           memory: 128Mi
       volumeMounts:
         {{- include "conclave.tokenMount" . | nindent 8 }}
+        {{- range $tlsVolumes }}
+        {{- include "conclave.tlsMount" .name | nindent 8 }}
+        {{- end }}
   volumes:
     {{- include "conclave.tokenVolume" . | nindent 4 }}
+    {{- range $tlsVolumes }}
+    {{- include "conclave.tlsVolume" . | nindent 4 }}
+    {{- end }}

@@ -1,0 +1,6 @@
+# TLS only, with certificates that the chart generates. They differ each time, so helm/golden has no file for this case.
+clusterToken:
+  value: a-token-for-tests-only
+tls:
+  nodes: {source: generated}
+  clients: {source: generated, dnsNames: [rooms.example.org]}

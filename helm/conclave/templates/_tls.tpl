@@ -1,0 +1,140 @@
+{{/*
+Returns the TLS values as JSON, completed with their defaults, because `helm upgrade --reuse-values` leaves them unset.
+Derived fields:
+- `enabled`: the port serves TLS.
+- `only`: the port refuses plain text.
+- `nodes.mode`: "none" without TLS.
+- `nodes.hostSecrets`, `nodes.gatewaySecret`, `clients.secret`: names of the Secrets, for every source.
+- `clients.url`: the address that `helm test` and the notes use.
+*/}}
+{{- define "conclave.tls" -}}
+{{- $given := .Values.tls | default dict -}}
+{{- $gateway := include "conclave.gateway" . -}}
+{{- $nodes := merge (dict) ($given.nodes | default dict) (dict "source" "none" "mode" "require" "hostSecrets" list) -}}
+{{- $clients := merge (dict) ($given.clients | default dict) (dict "source" "none" "dnsNames" list) -}}
+{{- /* The two sources use different names, so that neither finds a Secret that the other left behind. */ -}}
+{{- $suffixes := dict "certManager" "tls" "generated" "generated-tls" -}}
+{{- with get $suffixes $nodes.source -}}
+{{- $suffix := . -}}
+{{- $secrets := list -}}
+{{- range until (int $.Values.hosts.count) -}}
+{{- $secrets = append $secrets (printf "%s-%d-%s" (include "conclave.host" $) . $suffix) -}}
+{{- end -}}
+{{- $_ := set $nodes "hostSecrets" $secrets -}}
+{{- $_ = set $nodes "gatewaySecret" (printf "%s-node-%s" $gateway $suffix) -}}
+{{- end -}}
+{{- with get $suffixes $clients.source -}}
+{{- $_ := set $clients "secret" (printf "%s-%s" $gateway .) -}}
+{{- end -}}
+{{- $_ := set $nodes "enabled" (ne $nodes.source "none") -}}
+{{- $_ = set $nodes "mode" ($nodes.enabled | ternary $nodes.mode "none") -}}
+{{- $_ = set $nodes "only" (eq $nodes.mode "require") -}}
+{{- $_ = set $clients "enabled" (ne $clients.source "none") -}}
+{{- $_ = set $clients "only" (and $clients.enabled (not $clients.acceptPlain)) -}}
+{{- $service := printf "https://%s.%s:%d" $gateway .Release.Namespace (int .Values.gateways.service.grpcPort) -}}
+{{- $_ = set $clients "url" ($clients.address | default $service) -}}
+{{- toJson (dict "nodes" $nodes "clients" $clients) -}}
+{{- end -}}
+
+{{/* Returns the variables for mutual TLS between nodes. Takes the `nodes` of "conclave.tls". */}}
+{{- define "conclave.nodeTlsVariables" -}}
+- name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+  value: /etc/conclave-tls/nodes/tls.crt
+- name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+  value: /etc/conclave-tls/nodes/tls.key
+- name: CONCLAVE_CLUSTER_NODE_TLS_CA
+  value: /etc/conclave-tls/nodes/ca.crt
+- name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+  value: {{ .mode }}
+{{- end -}}
+
+{{/* Returns the mount of the volume `tls-<name>`. It has no subPath, because Kubernetes never updates such a mount. */}}
+{{- define "conclave.tlsMount" -}}
+- name: tls-{{ . }}
+  mountPath: /etc/conclave-tls/{{ . }}
+  readOnly: true
+{{- end -}}
+
+{{/* Returns the volume `tls-<name>` with the given `keys` of a `secret`. */}}
+{{- define "conclave.tlsVolume" -}}
+- name: tls-{{ .name }}
+  secret:
+    secretName: {{ .secret }}
+    defaultMode: 0440
+    items:
+      {{- range .keys }}
+      - {key: {{ . }}, path: {{ . }}}
+      {{- end }}
+{{- end -}}
+
+{{/*
+Returns the sidecar that gives a host its own certificate and key.
+All pods of a StatefulSet have the same volumes, so each pod gets the Secrets of all hosts. Only this sidecar, which opens
+no port, mounts them. A subPath mount would also hide the other keys, but would never show a renewed certificate.
+*/}}
+{{- define "conclave.certificateSidecar" -}}
+- name: copy-certificate
+  {{- include "conclave.container" . | nindent 2 }}
+  restartPolicy: Always
+  command: [sh, -euc]
+  args:
+    - |
+      trap 'exit 0' TERM
+      umask 077
+      while true; do
+        for file in ca.crt tls.crt tls.key; do
+          if ! cmp -s "$FROM/$file" "$TO/$file"; then
+            cat "$FROM/$file" > "$TO/partial"
+            mv "$TO/partial" "$TO/$file"
+          fi
+        done
+        sleep 2 &
+        wait $!
+      done
+  env:
+    - name: POD_NAME
+      valueFrom:
+        fieldRef:
+          fieldPath: metadata.name
+    - name: FROM
+      value: /etc/conclave-tls/all-hosts/$(POD_NAME)
+    - name: TO
+      value: /etc/conclave-tls/nodes
+  # The host starts after this probe has passed. The key is the last file to be copied.
+  startupProbe:
+    exec:
+      command: [test, -e, /etc/conclave-tls/nodes/tls.key]
+    periodSeconds: 1
+    timeoutSeconds: 5
+    failureThreshold: 60
+  resources:
+    requests:
+      cpu: 10m
+      memory: 16Mi
+    limits:
+      memory: 64Mi
+  volumeMounts:
+    {{- include "conclave.tlsMount" "all-hosts" | nindent 4 }}
+    - name: tls-nodes
+      mountPath: /etc/conclave-tls/nodes
+{{- end -}}
+
+{{/* Returns the two volumes between which "conclave.certificateSidecar" copies. */}}
+{{- define "conclave.hostTlsVolumes" -}}
+- name: tls-nodes
+  emptyDir:
+    medium: Memory
+    sizeLimit: 4Mi
+- name: tls-all-hosts
+  projected:
+    defaultMode: 0440
+    sources:
+      {{- range $ordinal, $secret := (include "conclave.tls" . | fromJson).nodes.hostSecrets }}
+      - secret:
+          name: {{ $secret }}
+          items:
+            {{- range list "tls.crt" "tls.key" "ca.crt" }}
+            - {key: {{ . }}, path: {{ include "conclave.host" $ }}-{{ $ordinal }}/{{ . }}}
+            {{- end }}
+      {{- end }}
+{{- end -}}

@@ -1,0 +1,678 @@
+---
+# Source: conclave/templates/access.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: conclave-host
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: host
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: host
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: nodes
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+---
+# Source: conclave/templates/gateways.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: conclave-gateway
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: gateway
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: gateway
+---
+# Source: conclave/templates/hosts.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: conclave-host
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: host
+spec:
+  # A shard has three replicas, however many hosts there are.
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: host
+---
+# Source: conclave/templates/token.yaml
+apiVersion: v1
+kind: Secret
+metadata:
+  name: conclave-cluster-token
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+  annotations:
+    helm.sh/resource-policy: keep
+type: Opaque
+data:
+  token: YS10b2tlbi1mb3ItdGVzdHMtb25seQ==
+---
+# Source: conclave/templates/gateways.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: conclave-gateway
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: gateway
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/component: gateway
+  ports:
+    - name: grpc
+      port: 7080
+      targetPort: clients
+      appProtocol: kubernetes.io/h2c
+    - name: http
+      port: 80
+      targetPort: clients
+      appProtocol: http
+---
+# Source: conclave/templates/hosts.yaml
+apiVersion: v1
+kind: Service
+metadata:
+  name: conclave-hosts
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: host
+spec:
+  clusterIP: None
+  # Hosts have to find each other before any of them is ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/component: host
+  ports:
+    - name: nodes
+      port: 7100
+      targetPort: nodes
+---
+# Source: conclave/templates/gateways.yaml
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: conclave-gateway
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: gateway
+spec:
+  replicas: 2
+  minReadySeconds: 5
+  strategy:
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: gateway
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: conclave
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: gateway
+    spec:
+      serviceAccountName: default
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: gateway
+      containers:
+        - name: gateway
+          image: "conclave:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [gateway]
+          env:
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_GATEWAY_HOSTS
+              value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
+            - name: CONCLAVE_GATEWAY_LISTEN
+              value: 0.0.0.0:7080
+            - name: CONCLAVE_GATEWAY_INSECURE
+              value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: prefer
+            - name: CONCLAVE_GATEWAY_TLS_CERT
+              value: /etc/conclave-tls/clients/tls.crt
+            - name: CONCLAVE_GATEWAY_TLS_KEY
+              value: /etc/conclave-tls/clients/tls.key
+            - name: CONCLAVE_GATEWAY_TLS_CLIENT_CA
+              value: /etc/conclave-tls/client-ca/ca.crt
+            - name: CONCLAVE_GATEWAY_TLS_ACCEPT_PLAIN
+              value: "true"
+            - name: CONCLAVE_GATEWAY_PROBE_LISTEN
+              value: 0.0.0.0:7081
+          ports:
+            - name: clients
+              containerPort: 7080
+            - name: gateway-probes
+              containerPort: 7081
+          # Ready once a host has answered: a gateway that reaches none gets no clients and replaces nobody, and is not
+          # killed for it.
+          startupProbe:
+            grpc:
+              port: 7081
+              service: live
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 60
+          readinessProbe:
+            grpc:
+              port: 7081
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 2
+          livenessProbe:
+            grpc:
+              port: 7081
+              service: live
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          lifecycle:
+            preStop:
+              # Until nobody sends new clients here. What is connected is sent to other gateways after it.
+              sleep:
+                seconds: 10
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 250m
+              memory: 128Mi
+          volumeMounts:
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
+            - name: tls-clients
+              mountPath: /etc/conclave-tls/clients
+              readOnly: true
+            - name: tls-client-ca
+              mountPath: /etc/conclave-tls/client-ca
+              readOnly: true
+      volumes:
+        - name: token
+          secret:
+            secretName: conclave-cluster-token
+            defaultMode: 0440
+            items:
+              - key: token
+                path: token
+        - name: tls-nodes
+          secret:
+            secretName: gateway-as-node
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
+        - name: tls-clients
+          secret:
+            secretName: gateway-as-server
+            defaultMode: 0440
+            items:
+              - {key: tls.crt, path: tls.crt}
+              - {key: tls.key, path: tls.key}
+              - {key: ca.crt, path: ca.crt}
+        - name: tls-client-ca
+          secret:
+            secretName: client-ca
+            defaultMode: 0440
+            items:
+              - {key: ca.crt, path: ca.crt}
+---
+# Source: conclave/templates/hosts.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: conclave-host
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: host
+  annotations:
+    conclave/node-tls-source: secrets
+spec:
+  serviceName: conclave-hosts
+  replicas: 3
+  # One after the other would wait for ever: a cluster is founded when all its hosts are there.
+  podManagementPolicy: Parallel
+  minReadySeconds: 60
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate:
+      partition: 0
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: conclave
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: host
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: conclave
+        app.kubernetes.io/instance: conclave
+        app.kubernetes.io/component: host
+    spec:
+      serviceAccountName: default
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 120
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          # With Honor, a node that is drained or lost does not count, so its host may go to a node that has one already.
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: host
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: conclave
+              app.kubernetes.io/instance: conclave
+              app.kubernetes.io/component: host
+      initContainers:
+        - name: copy-certificate
+          image: "conclave:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          restartPolicy: Always
+          command: [sh, -euc]
+          args:
+            - |
+              trap 'exit 0' TERM
+              umask 077
+              while true; do
+                for file in ca.crt tls.crt tls.key; do
+                  if ! cmp -s "$FROM/$file" "$TO/$file"; then
+                    cat "$FROM/$file" > "$TO/partial"
+                    mv "$TO/partial" "$TO/$file"
+                  fi
+                done
+                sleep 2 &
+                wait $!
+              done
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: FROM
+              value: /etc/conclave-tls/all-hosts/$(POD_NAME)
+            - name: TO
+              value: /etc/conclave-tls/nodes
+          # The host starts after this probe has passed. The key is the last file to be copied.
+          startupProbe:
+            exec:
+              command: [test, -e, /etc/conclave-tls/nodes/tls.key]
+            periodSeconds: 1
+            timeoutSeconds: 5
+            failureThreshold: 60
+          resources:
+            requests:
+              cpu: 10m
+              memory: 16Mi
+            limits:
+              memory: 64Mi
+          volumeMounts:
+            - name: tls-all-hosts
+              mountPath: /etc/conclave-tls/all-hosts
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+      containers:
+        - name: host
+          image: "conclave:0.1.0"
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          args: [host]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CONCLAVE_CLUSTER_TOKEN_FILE
+              value: /etc/conclave/token
+            - name: CONCLAVE_CLUSTER_INITIAL_HOSTS
+              value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
+            - name: CONCLAVE_HOST_ADVERTISE
+              value: $(POD_NAME).conclave-hosts:7100
+            - name: CONCLAVE_HOST_LISTEN
+              value: 0.0.0.0:7100
+            - name: CONCLAVE_HOST_INSECURE
+              value: "true"
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+              value: /etc/conclave-tls/nodes/tls.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+              value: /etc/conclave-tls/nodes/tls.key
+            - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+              value: /etc/conclave-tls/nodes/ca.crt
+            - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+              value: prefer
+            - name: CONCLAVE_HOST_PROBE_LISTEN
+              value: 0.0.0.0:7101
+            # For operator commands in this container: the certificate is not valid for their default, 127.0.0.1.
+            - name: CONCLAVE_GATEWAY_HOSTS
+              value: $(POD_NAME).conclave-hosts:7100
+            - name: CONCLAVE_HOST_DATA
+              value: /data
+          ports:
+            - name: nodes
+              containerPort: 7100
+            - name: host-probes
+              containerPort: 7101
+          # Startup and liveness ask for no majority: a host that waits for others must not be killed for it. Readiness tells
+          # the disruption budget and upgrades whether another host may stop: only once this one has caught up.
+          startupProbe:
+            httpGet:
+              path: /metrics
+              port: host-probes
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 120
+          readinessProbe:
+            httpGet:
+              path: /ready
+              port: host-probes
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 3
+          livenessProbe:
+            httpGet:
+              path: /metrics
+              port: host-probes
+            periodSeconds: 20
+            timeoutSeconds: 15
+            failureThreshold: 6
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            - name: token
+              mountPath: /etc/conclave
+              readOnly: true
+            - name: tls-nodes
+              mountPath: /etc/conclave-tls/nodes
+              readOnly: true
+      volumes:
+        - name: token
+          secret:
+            secretName: conclave-cluster-token
+            defaultMode: 0440
+            items:
+              - key: token
+                path: token
+        - name: tls-nodes
+          emptyDir:
+            medium: Memory
+            sizeLimit: 4Mi
+        - name: tls-all-hosts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret:
+                  name: first-host
+                  items:
+                    - {key: tls.crt, path: conclave-host-0/tls.crt}
+                    - {key: tls.key, path: conclave-host-0/tls.key}
+                    - {key: ca.crt, path: conclave-host-0/ca.crt}
+              - secret:
+                  name: second-host
+                  items:
+                    - {key: tls.crt, path: conclave-host-1/tls.crt}
+                    - {key: tls.key, path: conclave-host-1/tls.key}
+                    - {key: ca.crt, path: conclave-host-1/ca.crt}
+              - secret:
+                  name: third-host
+                  items:
+                    - {key: tls.crt, path: conclave-host-2/tls.crt}
+                    - {key: tls.key, path: conclave-host-2/tls.key}
+                    - {key: ca.crt, path: conclave-host-2/ca.crt}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 10Gi
+---
+# Source: conclave/templates/tests/rooms.yaml
+apiVersion: v1
+kind: Pod
+metadata:
+  name: conclave-test
+  labels:
+    app.kubernetes.io/name: conclave
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: test
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  serviceAccountName: default
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  securityContext:
+    fsGroup: 65532
+    fsGroupChangePolicy: OnRootMismatch
+    runAsGroup: 65532
+    runAsNonRoot: true
+    runAsUser: 65532
+    seccompProfile:
+      type: RuntimeDefault
+  restartPolicy: Never
+  containers:
+    - name: test
+      image: "conclave:0.1.0"
+      imagePullPolicy: IfNotPresent
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: [ALL]
+      command: [sh, -euc]
+      args:
+        - |
+          CONCLAVE_TOKEN="$(conclave token create --name helm-test --expires 10m)"
+          export CONCLAVE_TOKEN
+          room="helm-test-$(date +%s)"
+          conclave rooms create "$room"
+          conclave room messaging post "$room" --text hello
+          conclave room messaging follow "$room" --limit 1 | grep hello
+          conclave rooms delete "$room"
+      env:
+        - name: CONCLAVE_ADDRESS
+          value: https://conclave-gateway.rooms:7080
+        - name: CONCLAVE_GATEWAY_HOSTS
+          value: "conclave-host-0.conclave-hosts:7100,conclave-host-1.conclave-hosts:7100,conclave-host-2.conclave-hosts:7100"
+        - name: CONCLAVE_CLUSTER_TOKEN_FILE
+          value: /etc/conclave/token
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CERT
+          value: /etc/conclave-tls/nodes/tls.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_KEY
+          value: /etc/conclave-tls/nodes/tls.key
+        - name: CONCLAVE_CLUSTER_NODE_TLS_CA
+          value: /etc/conclave-tls/nodes/ca.crt
+        - name: CONCLAVE_CLUSTER_NODE_TLS_MODE
+          value: prefer
+        - name: CONCLAVE_TLS_CA
+          value: /etc/conclave-tls/clients/ca.crt
+        - name: CONCLAVE_TLS_CERT
+          value: /etc/conclave-tls/test/tls.crt
+        - name: CONCLAVE_TLS_KEY
+          value: /etc/conclave-tls/test/tls.key
+      resources:
+        requests:
+          cpu: 50m
+          memory: 64Mi
+        limits:
+          memory: 128Mi
+      volumeMounts:
+        - name: token
+          mountPath: /etc/conclave
+          readOnly: true
+        - name: tls-nodes
+          mountPath: /etc/conclave-tls/nodes
+          readOnly: true
+        - name: tls-clients
+          mountPath: /etc/conclave-tls/clients
+          readOnly: true
+        - name: tls-test
+          mountPath: /etc/conclave-tls/test
+          readOnly: true
+  volumes:
+    - name: token
+      secret:
+        secretName: conclave-cluster-token
+        defaultMode: 0440
+        items:
+          - key: token
+            path: token
+    - name: tls-nodes
+      secret:
+        secretName: gateway-as-node
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}
+          - {key: ca.crt, path: ca.crt}
+    - name: tls-clients
+      secret:
+        secretName: gateway-as-server
+        defaultMode: 0440
+        items:
+          - {key: ca.crt, path: ca.crt}
+    - name: tls-test
+      secret:
+        secretName: test-client
+        defaultMode: 0440
+        items:
+          - {key: tls.crt, path: tls.crt}
+          - {key: tls.key, path: tls.key}

@@ -1,0 +1,114 @@
+//! Checks the settings in the manifests against the options of the binary.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::cluster::{CLUSTER_TOKEN, binary};
+use conclave_tls::Authority;
+use serde_json::Value;
+
+use crate::kit::{CASES, GENERATED, golden, kit, output, root, values};
+use crate::manifest::{environment, named, role, write_secret};
+
+/// Options of the binary that the chart never sets. Instead of `cluster.token`, the chart passes the token as a file.
+/// No host needs `host.join`, because every host is one of the initial hosts.
+const NOT_USED: [&str; 2] = ["cluster.token", "host.join"];
+
+/// Returns all options of the binary, such as `host.listen`, from the sample configuration. Another test checks that
+/// the sample is complete.
+fn options() -> Result<BTreeSet<String>> {
+    let sample = fs::read_to_string(root().join("deploy/conclave.toml"))?;
+    let (mut section, mut options) = ("", BTreeSet::new());
+    for line in sample.lines() {
+        if let Some(name) = line.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')) {
+            section = name;
+        } else if let Some((name, _)) = line.strip_prefix('#').and_then(|rest| rest.split_once(" = "))
+            && !name.contains(' ')
+        {
+            options.insert(format!("{section}.{name}"));
+        }
+    }
+    Ok(options)
+}
+
+#[test]
+fn chart_sets_only_known_options_and_covers_all_needed_ones() -> Result<()> {
+    let Some(kit) = kit("chart_sets_only_known_options_and_covers_all_needed_ones") else { return Ok(()) };
+    let mut set = BTreeSet::new();
+    for (case, name) in ["everything", "tls-secrets"].into_iter().flat_map(|case| [(case, "host"), (case, "gateway")]) {
+        let manifests = kit.read(&golden(case))?;
+        let (container, pod) = role(&manifests, name)?;
+        for (variable, _) in environment(container, &pod)? {
+            if let Some((section, option)) = variable.strip_prefix("CONCLAVE_").and_then(|rest| rest.split_once('_')) {
+                set.insert(format!("{section}.{option}").to_lowercase());
+            }
+        }
+    }
+    let mut options = options()?;
+    for option in NOT_USED {
+        ensure!(options.remove(option), "{option} is no option any more");
+    }
+    let unknown: Vec<_> = set.difference(&options).collect();
+    ensure!(unknown.is_empty(), "the binary has no {unknown:?}");
+    let missing: Vec<_> = options.difference(&set).collect();
+    ensure!(missing.is_empty(), "add {missing:?} to `config` in values.schema.json and in ci/everything.yaml");
+    Ok(())
+}
+
+#[test]
+fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
+    let Some(kit) = kit("the_binary_accepts_the_settings_in_the_manifests") else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let token = folder.path().join("token");
+    fs::write(&token, CLUSTER_TOKEN)?;
+    for case in CASES.into_iter().chain([GENERATED]) {
+        let manifests = kit.manifests(&["--values", &values(case)])?;
+        // Give each process a flag that makes it fail only after it has accepted its settings. The host gets a data
+        // folder that it cannot open, and the gateway gets an address that it cannot bind. If a process fails with that
+        // particular error, its settings were valid.
+        for (name, flags, stopped_by) in [
+            ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
+            ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),
+        ] {
+            let (container, pod) = role(&manifests, name)?;
+            let mounts = folder.path().join(case).join(name);
+            write_certificates(&manifests, &pod, &mounts)?;
+            let mut command = Command::new(binary()?);
+            command.arg(name).args(flags).env_clear();
+            for (variable, value) in environment(container, &pod)? {
+                match value.strip_prefix("/etc/conclave-tls/") {
+                    Some(file) => command.env(variable, mounts.join(file)),
+                    None if variable.ends_with("_PROBE_LISTEN") => command.env(variable, "127.0.0.1:0"),
+                    None => command.env(variable, value),
+                };
+            }
+            command.env("CONCLAVE_CLUSTER_TOKEN_FILE", &token);
+            let complaint = output(&mut command).err().context("it ran")?.to_string();
+            ensure!(complaint.contains(stopped_by), "{case}: {name} says: {complaint}");
+        }
+    }
+    Ok(())
+}
+
+/// Writes the files that `pod` would find in `/etc/conclave-tls` to `mounts`. Uses the certificates that the chart has
+/// generated, and issues a certificate where the manifests have none.
+fn write_certificates(manifests: &[Value], pod: &str, mounts: &Path) -> Result<()> {
+    let authority = Authority::new("chart test")?;
+    let issued = authority.issue(&[format!("{pod}.conclave-hosts").as_str()])?;
+    let node = if pod.contains("-host-") { pod } else { "conclave-gateway-node" };
+    for (mount, owner) in [("nodes", node), ("clients", "conclave-gateway"), ("client-ca", "conclave-gateway")] {
+        let folder = mounts.join(mount);
+        fs::create_dir_all(&folder)?;
+        if let Ok(secret) = named(manifests, "Secret", &format!("{owner}-generated-tls")) {
+            write_secret(secret, &folder)?;
+        } else {
+            fs::write(folder.join("ca.crt"), authority.certificate_pem())?;
+            fs::write(folder.join("tls.crt"), &issued.certificate_pem)?;
+            fs::write(folder.join("tls.key"), &issued.key_pem)?;
+        }
+    }
+    Ok(())
+}

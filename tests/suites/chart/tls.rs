@@ -1,0 +1,126 @@
+//! Checks the certificates, keys, ports and variables that the chart renders for TLS.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::kit::{GENERATED, golden, kit, output, values};
+use crate::manifest::{containers, elements, environment, named, pods, role, write_secret};
+
+#[test]
+fn generated_certificates_are_valid_only_for_their_own_names() -> Result<()> {
+    let Some(kit) = kit("generated_certificates_are_valid_only_for_their_own_names") else { return Ok(()) };
+    let manifests = kit.manifests(&["--values", &values(GENERATED)])?;
+    let folder = tempfile::tempdir()?;
+    for owner in ["host-0", "host-2", "gateway-node", "gateway"] {
+        let secret = named(&manifests, "Secret", &format!("conclave-{owner}-generated-tls"))?;
+        write_secret(secret, &folder.path().join(owner))?;
+    }
+    // Each row has the owner of a certificate, the owner of the ca.crt to verify it with, and arguments for openssl.
+    for (owner, verifier, check, is_valid) in [
+        ("host-0", "gateway-node", "-purpose sslserver -verify_hostname conclave-host-0.conclave-hosts", true),
+        ("host-2", "host-0", "-purpose sslserver -verify_hostname conclave-host-2.conclave-hosts", true),
+        ("host-0", "host-2", "-purpose sslclient -verify_hostname conclave-host-0.conclave-hosts", true),
+        ("host-0", "host-2", "-verify_hostname conclave-host-2.conclave-hosts", false),
+        ("gateway-node", "host-0", "-purpose sslclient", true),
+        ("gateway-node", "host-0", "-verify_hostname conclave-host-0.conclave-hosts", false),
+        ("gateway", "gateway", "-purpose sslserver -verify_hostname conclave-gateway.rooms", true),
+        ("gateway", "gateway", "-purpose sslserver -verify_hostname rooms.example.org", true),
+        ("gateway", "gateway", "-purpose sslserver -verify_ip 127.0.0.1", true),
+        ("gateway", "host-0", "-purpose sslclient", false),
+    ] {
+        let mut command = Command::new("openssl");
+        command.arg("verify").arg("-CAfile").arg(folder.path().join(verifier).join("ca.crt"));
+        let result = output(command.args(check.split(' ')).arg(folder.path().join(owner).join("tls.crt")));
+        ensure!(result.is_ok() == is_valid, "{owner} with the CA of {verifier} and {check}: {result:?}");
+    }
+    Ok(())
+}
+
+#[test]
+fn cert_manager_is_asked_for_each_hosts_address_and_a_nameless_gateway_certificate() -> Result<()> {
+    let Some(kit) = kit("cert_manager_is_asked_for_each_hosts_address_and_a_nameless_gateway_certificate") else {
+        return Ok(());
+    };
+    let manifests = kit.read(&golden("tls-cert-manager"))?;
+    let (host, _) = role(&manifests, "host")?;
+    for pod in ["conclave-host-0", "conclave-host-1", "conclave-host-2"] {
+        let address = variable(host, pod, "CONCLAVE_HOST_ADVERTISE")?.context("no advertised address")?;
+        let request = &named(&manifests, "Certificate", &format!("{pod}-tls"))?["spec"];
+        ensure!(request["dnsNames"] == json!([address.trim_end_matches(":7100")]), "{request}");
+        ensure!(request["usages"] == json!(["digital signature", "server auth", "client auth"]), "{request}");
+    }
+    let request = &named(&manifests, "Certificate", "conclave-gateway-node-tls")?["spec"];
+    ensure!(request["dnsNames"].is_null(), "{request}");
+    ensure!(request["usages"] == json!(["digital signature", "client auth"]), "{request}");
+    Ok(())
+}
+
+#[test]
+fn only_the_sidecar_mounts_the_keys_of_all_hosts() -> Result<()> {
+    let Some(kit) = kit("only_the_sidecar_mounts_the_keys_of_all_hosts") else { return Ok(()) };
+    let manifests = kit.read(&golden("tls-secrets"))?;
+    let mut readers = Vec::new();
+    for pod in pods(&manifests) {
+        for volume in elements(&pod["volumes"]).filter(|volume| volume.to_string().contains("second-host")) {
+            let mounts_it =
+                |container: &&Value| elements(&container["volumeMounts"]).any(|mount| mount["name"] == volume["name"]);
+            readers.extend(containers(pod).into_iter().filter(mounts_it).map(|container| container["name"].clone()));
+        }
+    }
+    ensure!(readers == [json!("copy-certificate")], "{readers:?}");
+    ensure!(!fs::read_to_string(golden("tls-secrets"))?.contains("subPath"), "a subPath mount is never updated");
+    Ok(())
+}
+
+#[test]
+fn insecure_is_set_only_where_plain_text_is_accepted_or_dialled() -> Result<()> {
+    let Some(kit) = kit("insecure_is_set_only_where_plain_text_is_accepted_or_dialled") else { return Ok(()) };
+    for (case, change, expected) in [
+        ("tls-secrets", "tls.nodes.mode=accept,tls.clients.acceptPlain=false", [true, true]),
+        ("tls-secrets", "tls.nodes.mode=prefer,tls.clients.acceptPlain=false", [true, false]),
+        ("tls-secrets", "tls.nodes.mode=require,tls.clients.acceptPlain=false", [false, false]),
+        ("tls-secrets", "tls.nodes.mode=require,tls.clients.acceptPlain=true", [false, true]),
+        ("defaults", "tls.clients.source=secrets,tls.clients.secret=a", [true, true]),
+        ("defaults", "tls.nodes.source=certManager,tls.nodes.issuerRef.name=a", [false, true]),
+    ] {
+        let manifests = kit.manifests(&["--values", &values(case), "--set", change])?;
+        for (name, is_expected) in ["host", "gateway"].into_iter().zip(expected) {
+            let (container, pod) = role(&manifests, name)?;
+            let insecure = variable(container, &pod, &format!("CONCLAVE_{}_INSECURE", name.to_uppercase()))?;
+            ensure!(insecure.is_some() == is_expected, "{change}: the {name} has insecure = {insecure:?}");
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn probes_and_scrapes_use_the_probe_port_when_only_tls_is_served() -> Result<()> {
+    let Some(kit) = kit("probes_and_scrapes_use_the_probe_port_when_only_tls_is_served") else { return Ok(()) };
+    let manifests = kit.read(&golden("tls-cert-manager"))?;
+    let scrapes = &named(&manifests, "PodMonitor", "conclave")?["spec"]["podMetricsEndpoints"];
+    for name in ["host", "gateway"] {
+        let (container, pod) = role(&manifests, name)?;
+        let listen = variable(container, &pod, &format!("CONCLAVE_{}_PROBE_LISTEN", name.to_uppercase()))?;
+        let is_listening = |port: &&Value| listen == Some(format!("0.0.0.0:{}", port["containerPort"]));
+        let port = elements(&container["ports"]).find(is_listening).context("the probe port is not declared")?;
+        for probe in ["startupProbe", "readinessProbe", "livenessProbe"].map(|probe| &container[probe]) {
+            let uses_it = probe["httpGet"]["port"] == port["name"] || probe["grpc"]["port"] == port["containerPort"];
+            ensure!(uses_it, "{name}: {probe}");
+        }
+        ensure!(elements(scrapes).any(|scrape| scrape["port"] == port["name"]), "{name}: {scrapes}");
+    }
+    let rules = &named(&manifests, "NetworkPolicy", "conclave-host")?["spec"]["ingress"];
+    let for_prometheus = elements(rules).filter(|rule| rule["from"].to_string().contains("monitoring"));
+    ensure!(for_prometheus.map(|rule| &rule["ports"]).eq([&json!([{ "port": "host-probes" }])]), "{rules}");
+    let ports = &named(&manifests, "Service", "conclave-gateway")?["spec"]["ports"];
+    ensure!(elements(ports).all(|port| port["appProtocol"] == "https"), "{ports}");
+    Ok(())
+}
+
+/// Returns the value of a container's environment variable in a pod named `pod`.
+fn variable(container: &Value, pod: &str, name: &str) -> Result<Option<String>> {
+    Ok(environment(container, pod)?.into_iter().find(|(found, _)| found == name).map(|(_, value)| value))
+}

@@ -1,0 +1,183 @@
+//! Checks `helm upgrade` against a mock Kubernetes API server.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result, bail, ensure};
+use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+
+use crate::kit::{GENERATED, Kit, NAMESPACE, golden, kit, root, values};
+use crate::manifest::{manifests_of_kind, named};
+
+/// A mock Kubernetes API server that answers the chart's lookups from a file of manifests.
+struct Installed {
+    process: Child,
+    address: String,
+}
+
+impl Installed {
+    fn start(kit: &Kit, manifest: &Path) -> Result<Installed> {
+        let mut command = Command::new(&kit.python);
+        command.arg(root().join("helm/tools/kubernetes.py")).arg(manifest).arg(NAMESPACE);
+        let process = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
+        let mut installed = Installed { process, address: String::new() };
+        let printed = installed.process.stdout.take().context("no standard output")?;
+        BufReader::new(printed).read_line(&mut installed.address)?;
+        ensure!(installed.address.starts_with("http://"), "it did not start");
+        Ok(installed)
+    }
+
+    /// Starts a server that holds these objects. The server has read the file by the time it prints its address.
+    fn holding(kit: &Kit, manifests: &[Value]) -> Result<Installed> {
+        let file = NamedTempFile::new()?;
+        fs::write(file.path(), manifests.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n"))?;
+        Installed::start(kit, file.path())
+    }
+
+    /// Renders the manifests of an upgrade against the mock server.
+    fn upgrade(&self, kit: &Kit, arguments: &[&str]) -> Result<String> {
+        let server = [
+            "--dry-run=server",
+            "--disable-openapi-validation",
+            "--is-upgrade",
+            "--kube-apiserver",
+            self.address.trim(),
+        ];
+        kit.render(&[&server[..], arguments].concat())
+    }
+}
+
+impl Drop for Installed {
+    fn drop(&mut self) {
+        // The mock server runs until it is killed.
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
+    let Some(kit) = kit("helm_upgrade_refuses_changes_to_immutable_settings") else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let manifest = folder.path().join("installed.yaml");
+    let first = kit.render(&[])?;
+    ensure!(first != kit.render(&[])?, "each installation draws a token of its own");
+    fs::write(&manifest, &first)?;
+
+    let installed = Installed::start(kit, &manifest)?;
+    ensure!(installed.upgrade(kit, &[])? == first, "an upgrade without changes changes something");
+    installed.upgrade(kit, &["--set", "gateways.count=5"])?;
+    // Kubernetes normalises 10240Mi to 10Gi, the installed size. The chart must therefore accept this upgrade.
+    installed.upgrade(kit, &["--set", "hosts.storage.size=10240Mi"])?;
+    for (change, named) in [
+        ("hosts.count=5", "hosts.count"),
+        ("hosts.count=5", "cannot add hosts"),
+        ("fullnameOverride=other", "clusterToken"),
+        ("hosts.storage.size=20Gi", "hosts.storage.size"),
+        ("hosts.storage.accessMode=ReadWriteOncePod", "hosts.storage.accessMode"),
+        ("hosts.storage.labels.team=rooms", "hosts.storage.labels"),
+        ("clusterToken.value=another-token-than-before", "clusterToken.value"),
+    ] {
+        let refused =
+            installed.upgrade(kit, &["--set", change]).err().with_context(|| format!("{change} was accepted"))?;
+        ensure!(refused.to_string().contains(named), "{change}: {refused}");
+    }
+    Ok(())
+}
+
+#[test]
+fn chart_renders_when_helm_upgrade_reuses_values_of_the_first_release() -> Result<()> {
+    let Some(kit) = kit("chart_renders_when_helm_upgrade_reuses_values_of_the_first_release") else { return Ok(()) };
+    // Helm values that were added to the chart after its first release. `helm upgrade --reuse-values` leaves them
+    // unset, because it ignores the new chart's defaults and uses the old chart's.
+    let later = [
+        "global",
+        "image.digest",
+        "commonLabels",
+        "commonAnnotations",
+        "hosts.storage.accessMode",
+        "hosts.storage.labels",
+        "hosts.storage.annotations",
+        "hosts.spread.nodeTaintsPolicy",
+        "hosts.sidecars",
+        "gateways.digest",
+        "gateways.sidecars",
+        "gateways.service.httpAppProtocol",
+        "gateways.service.grpcNodePort",
+        "ingress.extraHosts",
+        "ingress.paths",
+        "httpRoute.timeouts",
+        "monitoring",
+        "gateways.service.grpcAppProtocol",
+        "tls",
+    ];
+    let none = later.map(|name| format!("{name}=null")).join(",");
+    let values = values("defaults");
+    let rendered = kit.render(&["--values", &values, "--set", &none])?;
+    ensure!(rendered == fs::read_to_string(golden("defaults"))?, "a value that is missing changes the manifests");
+    let exposed =
+        "ingress.enabled=true,ingress.host=a.example.org,httpRoute.enabled=true,httpRoute.parentRefs[0].name=a";
+    kit.render(&["--values", &values, "--set", &format!("{none},{exposed}")])?;
+    Ok(())
+}
+
+#[test]
+fn helm_upgrade_keeps_generated_certificates_and_issues_missing_ones() -> Result<()> {
+    let Some(kit) = kit("helm_upgrade_keeps_generated_certificates_and_issues_missing_ones") else { return Ok(()) };
+    let values = values(GENERATED);
+    let mut first = kit.manifests(&["--values", &values, "--set", "hosts.count=1"])?;
+    // The chart refuses a new number of hosts while the StatefulSet exists, so hide the StatefulSet under another name.
+    for thing in first.iter_mut().filter(|thing| thing["kind"] == "StatefulSet") {
+        thing["metadata"]["name"] = json!("deleted");
+    }
+    let changes = "hosts.count=2,tls.clients.dnsNames={other.example.org}";
+    let second =
+        kit.parse(&Installed::holding(kit, &first)?.upgrade(kit, &["--values", &values, "--set", changes])?)?;
+
+    for before in manifests_of_kind(&first, "Secret") {
+        let name = before["metadata"]["name"].as_str().context("a name")?;
+        let after = named(&second, "Secret", name)?;
+        let has_new_names = name == "conclave-gateway-generated-tls";
+        ensure!((before["data"] != after["data"]) == has_new_names, "{name} is wrongly kept or replaced");
+        ensure!(before["data"]["ca.crt"] == after["data"]["ca.crt"], "{name} has another CA");
+    }
+    let added = named(&second, "Secret", "conclave-host-1-generated-tls")?;
+    let ca = named(&first, "Secret", "conclave-node-ca")?;
+    ensure!(added["data"]["ca.crt"] == ca["data"]["tls.crt"], "the added host has another CA");
+    Ok(())
+}
+
+#[test]
+fn helm_upgrade_changes_node_tls_only_one_step_at_a_time() -> Result<()> {
+    let Some(kit) = kit("helm_upgrade_changes_node_tls_only_one_step_at_a_time") else { return Ok(()) };
+    let secrets = values("tls-secrets");
+    let plain = Installed::start(kit, &golden("defaults"))?;
+    let preferring = Installed::start(kit, &golden("tls-secrets"))?;
+    let mut manifests = kit.read(&golden("tls-secrets"))?;
+    for thing in manifests.iter_mut().filter(|thing| thing["kind"] == "StatefulSet") {
+        thing["status"] = json!({ "replicas": 3, "updatedReplicas": 2 });
+    }
+    let restarting = Installed::holding(kit, &manifests)?;
+
+    for (installed, change, refusal) in [
+        (&plain, "tls.nodes.mode=accept", None),
+        (&plain, "tls.nodes.mode=prefer", Some("going from none to prefer")),
+        (&plain, "tls.nodes.mode=require,tls.nodes.allowDowntime=true", None),
+        (&preferring, "tls.nodes.mode=require", None),
+        (&restarting, "tls.nodes.mode=require", Some("do not run in mode prefer yet")),
+        (&restarting, "tls.nodes.mode=accept", None),
+    ] {
+        match (installed.upgrade(kit, &["--values", &secrets, "--set", change]), refusal) {
+            (Ok(_), None) => {}
+            (Err(error), Some(refusal)) if error.to_string().contains(refusal) => {}
+            (result, _) => bail!("{change}: expected the refusal {refusal:?}, got {:?}", result.err()),
+        }
+    }
+    let other_source = preferring.upgrade(kit, &["--values", &values("tls-cert-manager")]);
+    let refused = other_source.err().context("another source was accepted")?;
+    ensure!(refused.to_string().contains("change the source while tls.nodes.mode is accept"), "{refused}");
+    Ok(())
+}
