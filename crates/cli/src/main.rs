@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Parser;
-use conclave_cli::flags::{Cli, Command, TokenCommand};
+use conclave_cli::flags::{Cli, Command};
 use conclave_cli::{config, doctor, roles, verbs};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
@@ -47,7 +47,12 @@ async fn run(command: Command) -> Result<()> {
         }
         Command::Rooms { client, command } => verbs::run_rooms(&client, command).await,
         Command::Room { client, command } => verbs::run_room(&client, command).await,
-        Command::Token { command: TokenCommand::Create(create) } => verbs::operator::create_token(create).await,
+        Command::Token { command } => verbs::token::run(command).await,
+        Command::Projects { flags, command } => verbs::projects::run(&flags, command).await,
+        Command::Keys { flags, command } => verbs::api_keys::run(&flags, command).await,
+        Command::Participants { flags, command } => verbs::revocations::change_participant(&flags, command).await,
+        Command::Revocations { flags } => verbs::revocations::list(&flags).await,
+        Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Doctor(arguments) => doctor::run(arguments).await,

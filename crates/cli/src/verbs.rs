@@ -1,10 +1,17 @@
 //! Implements the client and operator commands.
 
+pub mod api_keys;
 pub mod operator;
+pub mod projects;
+pub mod providers;
+pub mod revocations;
 pub mod status;
+pub mod token;
 
+mod access_output;
 mod body;
 mod commit;
+mod credential;
 mod documents;
 mod events;
 mod failure;
@@ -13,34 +20,32 @@ mod participants;
 mod payload;
 pub mod print;
 mod queue;
+mod room_keys;
 mod rooms;
+mod secrets;
 mod state;
 
-use anyhow::{Context, Result};
-use conclave_client::Client;
+use anyhow::Result;
 
 use crate::flags::{ClientFlags, RoomCommand, RoomsCommand};
 pub use failure::{exit_status, explain};
 
 /// Runs `conclave rooms …`.
 pub async fn run_rooms(flags: &ClientFlags, command: RoomsCommand) -> Result<()> {
-    rooms::run(&connect(flags).await?, flags.output, command).await
+    rooms::run(&flags.connect().await?, flags.output, command).await
 }
 
 /// Runs `conclave room …`.
 pub async fn run_room(flags: &ClientFlags, command: RoomCommand) -> Result<()> {
-    let client = connect(flags).await?;
+    let output = flags.output;
     match command {
-        RoomCommand::Queue { command } => queue::run(&client, flags.output, command).await,
-        RoomCommand::Messaging { command } => messaging::run(&client, flags.output, command).await,
-        RoomCommand::Sync { command } => documents::run(&client, flags.output, command).await,
-        RoomCommand::State { command } => state::run(&client, flags.output, command).await,
-        RoomCommand::Commit(arguments) => commit::run(&client, flags.output, &arguments).await,
-        RoomCommand::Participants { command } => participants::run(&client, flags.output, command).await,
+        RoomCommand::Queue { command } => queue::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Messaging { command } => messaging::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Sync { command } => documents::run(&flags.connect().await?, output, command).await,
+        RoomCommand::State { command } => state::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Commit(arguments) => commit::run(&flags.connect().await?, output, &arguments).await,
+        RoomCommand::Participants { command } => participants::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Secrets { command } => secrets::run(&flags.connect().await?, output, command).await,
+        RoomCommand::Keys { command } => room_keys::run(flags, command).await,
     }
-}
-
-async fn connect(flags: &ClientFlags) -> Result<Client> {
-    let token = flags.token.as_deref().context("no token: give --token or set CONCLAVE_TOKEN")?;
-    Ok(Client::connect(&flags.address, token).await?.with_request_ids())
 }

@@ -1,6 +1,7 @@
 use clap::CommandFactory;
 
 use super::*;
+use crate::config::options;
 
 fn parse(line: &str) -> Result<Cli, clap::Error> {
     Cli::try_parse_from(line.split(' '))
@@ -131,5 +132,6 @@ fn invalid_command_lines_are_rejected_by_the_parser() {
     }
 }
 
+mod access;
 mod queue;
 mod state;

@@ -1,0 +1,136 @@
+//! Flags of the commands that manage a project: `projects`, `keys`, `participants`, `revocations` and `providers`.
+
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::{Args, Subcommand, ValueEnum};
+use conclave_types::{ParticipantName, ProjectId};
+
+use super::{ClientFlags, OperatorFlags, SecretText, duration};
+
+pub(super) const CREDENTIAL_HELP: &str =
+    "The command authenticates with the first of these that is given: --api-key, the cluster token, --token.";
+
+const PROVIDER_FILE_HELP: &str = r#"Example of a file:
+  issuer = "https://login.example.com"
+  audience = "conclave"
+
+  [[rules]]
+  conditions = [{ claim = "groups", value = "editors" }]
+  scopes = ["rooms.read", "sync"]
+
+Optional fields: jwks_uri, participant_claim, participant_prefix; in a rule: room, room_claim, role."#;
+
+/// Connection, credential and project of a command that manages a project. Each flag may also follow a subcommand.
+#[derive(Debug, Clone, Args)]
+#[command(mut_args = |flag| flag.global(true))]
+pub struct ProjectFlags {
+    /// Project to manage [default: the project of the API key, or else `default`]
+    #[arg(long)]
+    pub project: Option<ProjectId>,
+    /// API key to authenticate with
+    #[arg(long, value_name = "KEY", env = "CONCLAVE_API_KEY", hide_env_values = true)]
+    pub api_key: Option<SecretText>,
+    #[command(flatten)]
+    pub client: ClientFlags,
+    #[command(flatten)]
+    pub operator: OperatorFlags,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum ProjectsCommand {
+    /// Create a project; also succeeds if the project exists
+    Create {
+        /// Name of the project: 1 to 63 characters of a-z, 0-9 and hyphen
+        name: ProjectId,
+    },
+    /// List all projects
+    List,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum ApiKeysCommand {
+    /// Create an API key and print it; no command shows the key again
+    Create(CreateApiKeyArgs),
+    /// List the project's API keys, without their secrets
+    List,
+    /// Create and print a successor of an API key, and end the old key after an overlap
+    Rotate {
+        /// Id of the old key, as `conclave keys list` prints it
+        #[arg(value_parser = key_id)]
+        id: String,
+        /// Time for which the old key and its tokens stay valid, 0s to 8784h (366 days)
+        #[arg(long, default_value = "24h", value_parser = duration::parse)]
+        overlap: Duration,
+    },
+    /// End an API key and every token that the key signed
+    Revoke {
+        /// Id of the key, as `conclave keys list` prints it
+        #[arg(value_parser = key_id)]
+        id: String,
+    },
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct CreateApiKeyArgs {
+    /// A note about the key's use, at most 128 bytes
+    #[arg(long, value_name = "TEXT")]
+    pub display_name: Option<String>,
+    /// The way in which the key is written
+    #[arg(long, value_enum, default_value_t = ApiKeyFormat::Conclave)]
+    pub format: ApiKeyFormat,
+    /// Lifetime of the key, such as 2160h [default: the key has no end]
+    #[arg(long, value_parser = duration::parse)]
+    pub expires: Option<Duration>,
+    /// Let the key manage all projects; only an operator may create such a key
+    #[arg(long = "operator")]
+    pub is_operator: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum ApiKeyFormat {
+    /// Begins with `ck_`
+    Conclave,
+    /// Begins with `ma-`; MeshAgent's libraries read this format
+    Meshagent,
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum ParticipantAccessCommand {
+    /// Refuse all present and future tokens and room keys of a participant
+    Revoke {
+        /// Name of the participant
+        name: ParticipantName,
+    },
+    /// Accept a revoked participant's credentials again
+    Restore {
+        /// Name of the participant
+        name: ParticipantName,
+    },
+}
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum ProvidersCommand {
+    /// Add or replace an identity provider (needs the cluster token or an operator key)
+    #[command(after_help = PROVIDER_FILE_HELP)]
+    Put {
+        /// Id of the provider: 1 to 63 characters of a-z, 0-9 and hyphen
+        id: String,
+        /// The provider's settings, as JSON or TOML; - is standard input
+        #[arg(long, value_name = "FILE")]
+        file: PathBuf,
+    },
+    /// List the project's identity providers; JSON output includes the rules
+    List,
+    /// Remove an identity provider; also succeeds if the provider is absent
+    Delete {
+        /// Id of the provider
+        id: String,
+    },
+}
+
+/// Returns the id of an API key. Reduces a whole key to its id, so that the secret reaches no resource name or error.
+fn key_id(text: &str) -> Result<String, Infallible> {
+    Ok(conclave_auth::api_key::split(text).map_or_else(|| text.to_owned(), |key| key.kid))
+}

@@ -1,0 +1,52 @@
+//! Lists the subcommands of `conclave room`.
+
+use clap::Subcommand;
+
+use super::commit::{self, CommitArgs};
+use super::{
+    MessagingCommand, ParticipantsCommand, QueueCommand, RoomKeysCommand, SecretsCommand, StateCommand, SyncCommand,
+};
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum RoomCommand {
+    /// Send, receive and acknowledge items; inspect, configure and purge queues
+    Queue {
+        #[command(subcommand)]
+        command: QueueCommand,
+    },
+    /// Post and follow durable messages; send and receive ephemeral messages
+    Messaging {
+        #[command(subcommand)]
+        command: MessagingCommand,
+    },
+    /// Work with the room's shared documents
+    Sync {
+        #[command(subcommand)]
+        command: SyncCommand,
+    },
+    /// Read, write and watch the room's key-value state
+    #[command(after_help = "Exit status: 3 if a condition does not hold, 4 if `get` finds no entry, \
+                            2 for invalid arguments, and 1 for other failures.")]
+    State {
+        #[command(subcommand)]
+        command: StateCommand,
+    },
+    /// Apply several writes to the room's state, queues, messages and documents: all of them, or none
+    #[command(after_help = commit::FILE_HELP)]
+    Commit(CommitArgs),
+    /// List or watch the room's participants, or join the room as a participant
+    Participants {
+        #[command(subcommand)]
+        command: ParticipantsCommand,
+    },
+    /// Write and read the room's encrypted values (needs the scope `secrets`)
+    Secrets {
+        #[command(subcommand)]
+        command: SecretsCommand,
+    },
+    /// Manage keys and invites that let one participant into the room
+    Keys {
+        #[command(subcommand)]
+        command: RoomKeysCommand,
+    },
+}

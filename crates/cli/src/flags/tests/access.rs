@@ -1,0 +1,60 @@
+//! Tests the flags of the commands for projects, credentials and secrets.
+
+use super::*;
+
+fn command(arguments: &str) -> Command {
+    parse(&format!("conclave {arguments}")).unwrap_or_else(|error| panic!("{arguments}: {error}")).command
+}
+
+#[test]
+fn project_flags_are_accepted_before_and_after_the_subcommand() {
+    for line in ["keys --project shop --hosts a:1 list", "keys list --project shop --hosts a:1"] {
+        let Command::Keys { flags, .. } = command(line) else { panic!("another command") };
+        assert_eq!(flags.project.unwrap().as_str(), "shop");
+        assert_eq!(flags.operator.hosts().unwrap()[0].to_string(), "a:1");
+    }
+}
+
+#[test]
+fn token_create_has_the_default_project_only_without_an_api_key() {
+    let project = |flags: &str| match command(&format!("token create --name ann{flags}")) {
+        Command::Token { command: TokenCommand::Create(create) } => create.project.map(|project| project.to_string()),
+        _ => panic!("another command"),
+    };
+    assert_eq!(project("").as_deref(), Some("default"));
+    assert_eq!(project(" --api-key k"), None);
+    assert_eq!(project(" --api-key k --project shop").as_deref(), Some("shop"));
+}
+
+#[test]
+fn debug_output_of_flags_omits_keys_and_secret_values() {
+    for line in [
+        "keys list --api-key HIDDEN",
+        "keys revoke ck_id_HIDDEN",
+        "token revoke HIDDEN",
+        "token inspect HIDDEN",
+        "room keys redeem HIDDEN",
+        "room secrets put lab name HIDDEN",
+    ] {
+        assert!(!format!("{:?}", command(line)).contains("HIDDEN"), "{line}");
+    }
+}
+
+#[test]
+fn missing_or_contradictory_arguments_are_refused() {
+    command("token revoke --id a --expire-time 2030-01-31T09:00:00Z");
+    for line in [
+        "token revoke",
+        "token revoke a --id b",
+        "token revoke a --file b",
+        "token revoke a --expire-time 2030-01-31T09:00:00Z",
+        "providers put login",
+        "room keys redeem",
+        "room keys create lab --name ann",
+        "room keys create lab --name ann --scope sync --invite-prefix mc_inv_",
+        "room secrets put lab name",
+        "room secrets put lab name value --file -",
+    ] {
+        assert!(parse(&format!("conclave {line}")).is_err(), "{line}");
+    }
+}

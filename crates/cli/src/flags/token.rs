@@ -1,0 +1,79 @@
+//! Flags of `conclave token`.
+
+use std::time::Duration;
+
+use clap::builder::ArgPredicate;
+use clap::{Args, Subcommand};
+use conclave_auth::Role;
+use conclave_types::{ParticipantName, ProjectId, RoomName};
+use prost_types::Timestamp;
+
+use super::project::CREDENTIAL_HELP;
+use super::{ClientFlags, CredentialArgs, OperatorFlags, ProjectFlags, SecretText, duration, parse_timestamp};
+
+#[derive(Debug, Clone, Subcommand)]
+pub enum TokenCommand {
+    /// Create a participant token and print it (needs the cluster token or --api-key)
+    Create(Box<CreateToken>),
+    /// End one participant token, or one token of an identity provider
+    #[command(after_help = CREDENTIAL_HELP)]
+    Revoke(Box<RevokeToken>),
+    /// Print the identity and permissions that a token, key or invite gives; without an argument, those of --token
+    Inspect(Box<InspectToken>),
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct CreateToken {
+    #[command(flatten)]
+    pub operator: OperatorFlags,
+    /// Name of the participant that the token identifies
+    #[arg(long)]
+    pub name: ParticipantName,
+    /// Project that the token gives access to; with --api-key, the default is the key's project
+    #[arg(long, default_value = "default", default_value_if("api_key", ArgPredicate::IsPresent, None))]
+    pub project: Option<ProjectId>,
+    /// Restrict the token to this room; defaults to all rooms of the project
+    #[arg(long)]
+    pub room: Option<RoomName>,
+    /// Role of the participant: user, agent or tool
+    #[arg(long, default_value_t)]
+    pub role: Role,
+    /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to
+    /// `admin`, which grants everything except `secrets` and `keys`: these two have to be named
+    #[arg(long = "scope")]
+    pub scopes: Vec<String>,
+    /// Lifetime of the token
+    #[arg(long, default_value = "24h", value_parser = duration::parse)]
+    pub expires: Duration,
+    /// Ask the gateway at --address to sign the token with this API key, instead of using the cluster token
+    // This flag has no environment variable, because an exported key would change the signer in existing scripts.
+    #[arg(long, value_name = "KEY")]
+    pub api_key: Option<SecretText>,
+    #[command(flatten)]
+    pub client: ClientFlags,
+}
+
+#[derive(Debug, Clone, Args)]
+#[command(mut_group("credential_source", |group| group.arg("id").required(true)))]
+pub struct RevokeToken {
+    // This field must come first: `ProjectFlags` makes all flags global that were defined before it.
+    #[command(flatten)]
+    pub flags: ProjectFlags,
+    #[command(flatten)]
+    pub revoked: CredentialArgs,
+    /// Id of the token, as `conclave token inspect` prints it, instead of the token
+    #[arg(long)]
+    pub id: Option<String>,
+    /// With --id: the time at which the token expires, such as 2030-01-31T09:00:00Z [default: the cluster never forgets
+    /// the id]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["credential", "file"], value_parser = parse_timestamp)]
+    pub expire_time: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, Args)]
+pub struct InspectToken {
+    #[command(flatten)]
+    pub inspected: CredentialArgs,
+    #[command(flatten)]
+    pub client: ClientFlags,
+}

@@ -1,0 +1,89 @@
+//! Prints the results of the commands for projects, credentials and secrets.
+//!
+//! Table output replaces control characters in every cell, because display names, scopes and rules are text that other
+//! users wrote.
+
+use anyhow::Result;
+use prost_types::Timestamp;
+use serde_json::{Value, json};
+
+use super::{body, print};
+use crate::flags::Output;
+
+/// Prints records as a table or as a JSON array.
+pub fn list(output: Output, columns: &[&str], records: impl IntoIterator<Item = Vec<Value>>) -> Result<()> {
+    let shown = |record: Vec<Value>| match output {
+        Output::Json => record,
+        Output::Table => record.iter().map(|value| json!(cell(value))).collect(),
+    };
+    print::records(output, columns, &records.into_iter().map(shown).collect::<Vec<_>>())
+}
+
+/// Prints one record as a table or as a JSON object.
+pub fn one(output: Output, columns: &[&str], record: Vec<Value>) -> Result<()> {
+    match output {
+        Output::Json => print::text(&print::document(&object(columns, record))?),
+        Output::Table => list(output, columns, [record]),
+    }
+}
+
+/// Prints one line per field, or a JSON object.
+pub fn fields(output: Output, fields: &[(&str, Value)]) -> Result<()> {
+    let text = match output {
+        Output::Json => print::document(&fields.iter().cloned().collect())?,
+        Output::Table => print::fields(&fields.iter().map(|(name, value)| (*name, cell(value))).collect::<Vec<_>>()),
+    };
+    print::text(&text)
+}
+
+/// Prints a new key alone on standard output, so that a shell can capture it, and the explanation on standard error.
+/// JSON output is the object `description` with the additional field `key`.
+pub fn new_key(output: Output, key: &str, mut description: Value, explanation: &str) -> Result<()> {
+    if output == Output::Json {
+        description["key"] = json!(key);
+        return print::text(&print::document(&description)?);
+    }
+    print::line(key)?;
+    eprintln!("{}", body::line(explanation.as_bytes()));
+    Ok(())
+}
+
+/// Returns a record as a JSON object whose fields are the columns.
+pub fn object(columns: &[&str], record: Vec<Value>) -> Value {
+    columns.iter().copied().zip(record).collect()
+}
+
+/// Returns a time in RFC 3339 form, or null if the time is unset.
+pub fn time(time: Option<Timestamp>) -> Value {
+    json!(time.map(|time| time.to_string()))
+}
+
+/// Returns the text, or null if the text is empty.
+pub fn optional(text: &str) -> Value {
+    if text.is_empty() { Value::Null } else { json!(text) }
+}
+
+/// Returns the last segment of a resource name, which is the id that commands take.
+pub fn id(resource_name: &str) -> &str {
+    resource_name.rsplit('/').next().unwrap_or_default()
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => body::line(text.as_bytes()),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(","),
+        other => print::json_line(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn table_cell_has_no_control_characters_also_in_a_list() {
+        assert_eq!(cell(&json!("a\n\u{1b}[2J")), "a  [2J");
+        assert_eq!(cell(&json!(["sync=\u{9b}a", "keys"])), "sync= a,keys");
+    }
+}

@@ -1,0 +1,102 @@
+//! Reads and writes the settings of an identity provider, with the field names of `IdentityProvider`.
+//!
+//! Unknown fields are refused, because a rule with a misspelled `conditions` would match every token. The server checks
+//! the values.
+
+use anyhow::{Context, Result};
+use conclave_proto::v1;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+/// Parses UTF-8 text, with or without a byte order mark: as JSON if the text starts with `{`, and otherwise as TOML.
+pub fn parse(bytes: &[u8]) -> Result<v1::IdentityProvider> {
+    let text = std::str::from_utf8(bytes).ok().context("is not UTF-8; save the file as UTF-8")?;
+    let text = text.trim_start_matches('\u{feff}');
+    let provider: Provider = match text.trim_start().starts_with('{') {
+        true => serde_json::from_str(text).context("is not a provider in JSON")?,
+        false => toml::from_str(text).context("is not a provider in TOML")?,
+    };
+    let Provider { name, issuer, audience, jwks_uri, participant_claim, participant_prefix, rules } = provider;
+    let rules = rules.into_iter().map(Rule::into_proto).collect();
+    Ok(v1::IdentityProvider { name, issuer, audience, jwks_uri, participant_claim, participant_prefix, rules })
+}
+
+/// Returns the settings in the form that [`parse`] reads.
+pub fn to_json(provider: &v1::IdentityProvider) -> Value {
+    let condition = |condition: &v1::ClaimCondition| json!({"claim": condition.claim, "value": condition.value});
+    let rule = |rule: &v1::IdentityRule| {
+        json!({
+            "conditions": rule.conditions.iter().map(condition).collect::<Value>(),
+            "room": rule.room, "room_claim": rule.room_claim, "role": rule.role, "scopes": rule.scopes,
+        })
+    };
+    json!({
+        "name": provider.name, "issuer": provider.issuer, "audience": provider.audience, "jwks_uri": provider.jwks_uri,
+        "participant_claim": provider.participant_claim, "participant_prefix": provider.participant_prefix,
+        "rules": provider.rules.iter().map(rule).collect::<Value>(),
+    })
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Provider {
+    name: String,
+    issuer: String,
+    audience: String,
+    jwks_uri: String,
+    participant_claim: String,
+    participant_prefix: String,
+    rules: Vec<Rule>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Rule {
+    conditions: Vec<Condition>,
+    room: String,
+    room_claim: String,
+    role: String,
+    scopes: Vec<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Condition {
+    claim: String,
+    value: String,
+}
+
+impl Rule {
+    fn into_proto(self) -> v1::IdentityRule {
+        let Rule { conditions, room, room_claim, role, scopes } = self;
+        let conditions = conditions.into_iter().map(|Condition { claim, value }| v1::ClaimCondition { claim, value });
+        v1::IdentityRule { conditions: conditions.collect(), room, room_claim, role, scopes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TOML: &str = "issuer = 'i'\naudience = 'a'\n[[rules]]\nconditions = [{ claim = 'c', value = 'v' }]\n";
+
+    #[test]
+    fn toml_and_printed_json_give_the_same_provider_also_after_a_byte_order_mark() {
+        let provider = parse(format!("\u{feff}{TOML}").as_bytes()).unwrap();
+        assert_eq!(provider.rules[0].conditions, [v1::ClaimCondition { claim: "c".into(), value: "v".into() }]);
+        assert_eq!(parse(format!("\u{feff}\n{}", to_json(&provider)).as_bytes()).unwrap(), provider);
+    }
+
+    #[test]
+    fn unknown_or_repeated_field_is_refused_by_name() {
+        for (text, expected) in [
+            (TOML.replace("conditions", "condition"), "unknown field `condition`"),
+            (TOML.replace("value", "equals"), "unknown field `equals`"),
+            (r#"{"jwksUri": ""}"#.to_owned(), "unknown field `jwksUri`"),
+            (r#"{"rules": [], "rules": []}"#.to_owned(), "duplicate field `rules`"),
+        ] {
+            let error = format!("{:#}", parse(text.as_bytes()).unwrap_err());
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
