@@ -1,0 +1,88 @@
+//! Validates the settings of an identity provider before the cluster stores them.
+
+use conclave_auth::Rights;
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{IdentityProvider, IdentityRule};
+use conclave_types::{ParticipantName, RoomName};
+use prost::Message;
+
+use crate::rules::role;
+use crate::url::{URL_RULE, parse_url};
+
+/// Maximum encoded size of a provider's settings. Every node holds the settings of all providers.
+const MAX_SETTINGS_BYTES: usize = 16 << 10;
+const MAX_RULES: usize = 64;
+const MAX_CONDITIONS: usize = 16;
+/// Maximum size of an audience, a claim's name and a condition's value.
+const MAX_TEXT_BYTES: usize = 512;
+/// Leaves at least half of a participant's name to the claim.
+const MAX_PREFIX_BYTES: usize = 64;
+
+/// Checks every field except `name`. The error names the field as PutIdentityProviderRequest has it, such as
+/// `identity_provider.rules[2].scopes`.
+pub fn check_settings(provider: &IdentityProvider) -> Result<(), ApiError> {
+    let field = |name: &str| format!("identity_provider.{name}");
+    check_url(&field("issuer"), &provider.issuer)?;
+    if provider.issuer.contains('?') {
+        return Err(ApiError::field_invalid(&field("issuer"), "must not have a query"));
+    }
+    check_required_text(&field("audience"), &provider.audience)?;
+    if !provider.jwks_uri.is_empty() {
+        check_url(&field("jwks_uri"), &provider.jwks_uri)?;
+    }
+    check_text(&field("participant_claim"), &provider.participant_claim)?;
+    let prefix = &provider.participant_prefix;
+    check_limit(&field("participant_prefix"), MAX_PREFIX_BYTES, prefix.len())?;
+    if !prefix.is_empty() && prefix.parse::<ParticipantName>().is_err() {
+        return Err(ApiError::field_invalid(&field("participant_prefix"), "must not have control characters or '/'"));
+    }
+    if provider.rules.is_empty() {
+        return Err(ApiError::field_invalid(&field("rules"), "must have at least one rule"));
+    }
+    check_limit(&field("rules"), MAX_RULES, provider.rules.len())?;
+    for (index, rule) in provider.rules.iter().enumerate() {
+        check_rule(&field(&format!("rules[{index}]")), rule)?;
+    }
+    let without_name = IdentityProvider { name: String::new(), ..provider.clone() };
+    check_limit("identity_provider", MAX_SETTINGS_BYTES, without_name.encoded_len())
+}
+
+fn check_rule(rule_field: &str, rule: &IdentityRule) -> Result<(), ApiError> {
+    let field = |name: &str| format!("{rule_field}.{name}");
+    check_limit(&field("conditions"), MAX_CONDITIONS, rule.conditions.len())?;
+    for (index, condition) in rule.conditions.iter().enumerate() {
+        check_required_text(&field(&format!("conditions[{index}].claim")), &condition.claim)?;
+        check_required_text(&field(&format!("conditions[{index}].value")), &condition.value)?;
+    }
+    if !rule.room.is_empty() {
+        rule.room.parse::<RoomName>().map_err(|error| ApiError::field_invalid(&field("room"), error.rule))?;
+        if !rule.room_claim.is_empty() {
+            return Err(ApiError::field_invalid(&field("room_claim"), "must be empty if room is set"));
+        }
+    }
+    check_text(&field("room_claim"), &rule.room_claim)?;
+    role(rule).ok_or_else(|| ApiError::field_invalid(&field("role"), "must be user, agent, tool or empty"))?;
+    Rights::from_scopes_in_field(&field("scopes"), &rule.scopes).map(drop)
+}
+
+fn check_url(field: &str, url: &str) -> Result<(), ApiError> {
+    parse_url(url).map(drop).ok_or_else(|| ApiError::field_invalid(field, URL_RULE))
+}
+
+fn check_required_text(field: &str, text: &str) -> Result<(), ApiError> {
+    if text.is_empty() {
+        return Err(ApiError::field_invalid(field, "must not be empty"));
+    }
+    check_text(field, text)
+}
+
+fn check_text(field: &str, text: &str) -> Result<(), ApiError> {
+    if text.contains(char::is_control) {
+        return Err(ApiError::field_invalid(field, "must not have control characters"));
+    }
+    check_limit(field, MAX_TEXT_BYTES, text.len())
+}
+
+fn check_limit(field: &str, limit: usize, actual: usize) -> Result<(), ApiError> {
+    if actual > limit { Err(ApiError::too_large(field, limit, actual)) } else { Ok(()) }
+}

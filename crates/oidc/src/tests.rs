@@ -1,0 +1,7 @@
+//! Tests of the public API against a small provider on loopback.
+
+mod keys;
+mod provider;
+mod rules;
+mod settings;
+mod tokens;

@@ -1,0 +1,90 @@
+//! Tests of signatures, headers, issuer, audience and times.
+
+use conclave_proto::v1::ErrorReason::{TokenExpired, TokenInvalid};
+use serde_json::json;
+
+use super::provider::{NOW_SECONDS, SigningKey, TestProvider, merged};
+use crate::{MAX_TOKEN_BYTES, issuer_and_audiences};
+
+#[tokio::test]
+async fn token_needs_the_exact_issuer_the_audience_and_valid_times() {
+    let provider = TestProvider::start().await;
+    let rows = [
+        (json!({}), None),
+        (json!({"aud": ["other", "rooms"]}), None),
+        (json!({"aud": "other"}), Some(TokenInvalid)),
+        (json!({"aud": null}), Some(TokenInvalid)),
+        (json!({"iss": provider.url("/")}), Some(TokenInvalid)),
+        (json!({"iss": null}), Some(TokenInvalid)),
+        (json!({"exp": NOW_SECONDS as f64 + 0.5}), None),
+        (json!({"exp": NOW_SECONDS}), Some(TokenExpired)),
+        (json!({"exp": -1}), Some(TokenExpired)),
+        (json!({"exp": null}), Some(TokenInvalid)),
+        (json!({"nbf": NOW_SECONDS + 60}), None),
+        (json!({"nbf": NOW_SECONDS + 61}), Some(TokenInvalid)),
+        (json!({"nbf": "soon"}), Some(TokenInvalid)),
+        (json!({"padding": "x".repeat(MAX_TOKEN_BYTES * 2 / 3)}), None),
+        (json!({"padding": "x".repeat(MAX_TOKEN_BYTES * 3 / 4)}), Some(TokenInvalid)),
+    ];
+    for (index, (changes, expected)) in rows.into_iter().enumerate() {
+        assert_eq!(provider.refusal(&provider.token(changes)).await, expected, "row {index}");
+    }
+}
+
+#[tokio::test]
+async fn header_needs_the_algorithm_of_the_key_and_no_critical_extension() {
+    let provider = TestProvider::start().await;
+    let rows = [
+        (json!({"alg": "ES256"}), None),
+        (json!({"alg": "ES256", "kid": "first", "custom": {"a": 1}}), None),
+        (json!({"alg": "ES256", "kid": "first", "crit": ["custom"]}), Some(TokenInvalid)),
+        (json!({"alg": "ES256", "kid": 1}), Some(TokenInvalid)),
+        (json!({"alg": "ES384", "kid": "first"}), Some(TokenInvalid)),
+        (json!({"alg": "RS256", "kid": "first"}), Some(TokenInvalid)),
+        (json!({"alg": "HS256", "kid": "first"}), Some(TokenInvalid)),
+        (json!({"alg": "none", "kid": "first"}), Some(TokenInvalid)),
+    ];
+    for (header, expected) in rows {
+        let token = provider.key.sign_with_header(&header, &provider.claims(json!({})));
+        assert_eq!(provider.refusal(&token).await, expected, "{header}");
+    }
+}
+
+#[tokio::test]
+async fn forged_token_is_invalid_even_if_it_has_also_expired() {
+    let provider = TestProvider::start().await;
+    let forged = SigningKey::new("first").sign(&provider.claims(json!({"exp": 1})));
+    for token in [forged.as_str(), "", "..", "a.b.c", "e30.e30."] {
+        assert_eq!(provider.refusal(token).await, Some(TokenInvalid));
+    }
+}
+
+#[tokio::test]
+async fn unusable_keys_verify_nothing_and_do_not_hide_the_usable_key() {
+    let provider = TestProvider::start().await;
+    let public = |changes| merged(provider.key.public(), changes);
+    provider.publish_keys(&[
+        json!("not a key"),
+        json!({"kty": "future", "kid": "unknown-type"}),
+        json!({"kty": "oct", "kid": "symmetric", "k": "AAAA"}),
+        json!({"kty": "OKP", "crv": "Ed25519", "kid": "short", "x": "AAAA"}),
+        public(json!({"kid": "encryption", "use": "enc"})),
+        public(json!({"kid": "derivation", "key_ops": ["deriveKey"]})),
+        public(json!({"kid": "other-algorithm", "alg": "ES384"})),
+        provider.key.public(),
+    ]);
+    assert_eq!(provider.refusal(&provider.token(json!({}))).await, None);
+    let rows = [("EdDSA", "short"), ("ES256", "encryption"), ("ES256", "derivation"), ("ES256", "other-algorithm")];
+    let claims = provider.claims(json!({}));
+    let tokens = rows.map(|(alg, kid)| provider.key.sign_with_header(&json!({"alg": alg, "kid": kid}), &claims));
+    let refusals = futures::future::join_all(tokens.iter().map(|token| provider.refusal(token))).await;
+    assert_eq!(refusals, [Some(TokenInvalid); 4]);
+}
+
+#[test]
+fn issuer_and_audiences_are_read_without_keys() {
+    let read = |claims| issuer_and_audiences(&SigningKey::new("any").sign(&claims));
+    assert_eq!(read(json!({"iss": "i", "aud": "a"})), Some(("i".into(), vec!["a".into()])));
+    assert_eq!(read(json!({"iss": "i", "aud": ["a", "b"]})), Some(("i".into(), vec!["a".into(), "b".into()])));
+    assert_eq!(read(json!({"aud": "a"})), None);
+}

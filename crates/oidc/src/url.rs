@@ -1,0 +1,34 @@
+//! Decides which URLs a gateway may fetch keys from.
+
+use std::net::IpAddr;
+
+use http::Uri;
+use http::uri::Scheme;
+
+const MAX_URL_BYTES: usize = 2 << 10;
+/// The rule that [`parse_url`] applies, as the end of a sentence that starts with a field's name.
+pub const URL_RULE: &str =
+    "must be an https URL, or an http URL on loopback, of at most 2048 bytes and without user name or fragment";
+
+/// Parses a URL. Returns `None` if the URL breaks [`URL_RULE`].
+pub fn parse_url(text: &str) -> Option<Uri> {
+    if text.len() > MAX_URL_BYTES || text.contains('#') {
+        return None;
+    }
+    let url: Uri = text.parse().ok()?;
+    let authority = url.authority()?;
+    let host = authority.host();
+    // Excludes a user name and a port that is not a number.
+    let is_host_and_port = !authority.as_str().contains('@') && (authority.as_str() == host || url.port().is_some());
+    let is_protected = is_https(&url) || (url.scheme() == Some(&Scheme::HTTP) && is_loopback(host));
+    (!host.is_empty() && is_host_and_port && is_protected).then_some(url)
+}
+
+pub fn is_https(url: &Uri) -> bool {
+    url.scheme() == Some(&Scheme::HTTPS)
+}
+
+fn is_loopback(host: &str) -> bool {
+    let address = host.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>();
+    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
+}
