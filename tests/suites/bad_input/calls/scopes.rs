@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use conclave_auth::{
-    AccessibleRooms, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights,
+    AccessibleRooms, CallRights, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights,
 };
 use conclave_proto::v1::{OpenDocumentRequest, PushUpdateRequest, Topic};
 
@@ -36,6 +36,10 @@ pub fn everything() -> Rights {
         messaging: MessagingRights { broadcast: true, list: true, send: true, read: true },
         sync: PathRights::All,
         state: PathRights::All,
+        files: PathRights::All,
+        calls: CallRights { call: PathRights::All, serve: true },
+        secrets: PathRights::All,
+        keys: true,
     }
 }
 

@@ -1,0 +1,222 @@
+//! Builds one valid request for each method of the public API, and creates the data that the request needs.
+
+use anyhow::{Context, Result, bail};
+use bytes::Bytes;
+use conclave_client::Client;
+use conclave_proto::methods::{Call, Method, Scope};
+use conclave_proto::v1::restore_document_request::Target;
+use conclave_proto::v1::*;
+
+use crate::fixture::{Fixture, PROJECT, PROJECT_ID, create_key};
+
+/// A request that succeeds once, if the credential allows it.
+pub struct Sample {
+    method: &'static str,
+    pub request: Bytes,
+    /// The scope that this request needs. Differs from the method's scope only if that is `Scope::ByRequest`.
+    pub scope: Scope,
+    /// True if the request addresses a room that must exist already.
+    pub needs_existing_room: bool,
+    /// Set for a list that leaves out what the caller may not read, instead of refusing the call: a listed name.
+    pub filtered_name: Option<&'static str>,
+}
+
+/// Creates `room` and the data that `method` needs, and returns a valid request. Fails if the method has no sample.
+pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: &str) -> Result<Sample> {
+    // The metadata lets the matrix recognize this project's rooms in a response to another project.
+    let metadata = [("project".to_owned(), PROJECT_ID.to_owned())];
+    client.create_room(request!(CreateRoomRequest { name: room, metadata: metadata })).await?;
+    let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {
+        "RoomService" | "SessionService" => rooms_and_sessions(room),
+        "MessagingService" => messages(room),
+        "StateService" => state(client, room).await?,
+        "QueueService" => queues(client, room).await?,
+        "DocumentService" => documents(client, room).await?,
+        "ParticipantService" => participants(client, room).await?,
+        "SecretService" => secrets(client, room).await?,
+        "RoomKeyService" => room_keys(client, room).await?,
+        "ProjectService" => projects(fixture).await?,
+        service => bail!("add sample requests for {service} to samples.rs"),
+    };
+    let found = samples.into_iter().find(|sample| sample.method == method.name);
+    found.with_context(|| format!("add a sample request for {} to samples.rs", method.name))
+}
+
+fn sample<R: Call>(request: R) -> Sample {
+    let Method { name: method, scope, .. } = R::METHOD;
+    Sample { method, request: request.encode_to_vec().into(), scope, needs_existing_room: true, filtered_name: None }
+}
+
+impl Sample {
+    fn needing(self, scope: Scope) -> Sample {
+        Sample { scope, ..self }
+    }
+
+    fn filtering(self, name: &'static str) -> Sample {
+        Sample { filtered_name: Some(name), ..self }
+    }
+
+    fn without_existing_room(self) -> Sample {
+        Sample { needs_existing_room: false, ..self }
+    }
+}
+
+fn rooms_and_sessions(room: &str) -> Vec<Sample> {
+    let put = request!(PutEntryRequest { name: format!("{room}/state/a") });
+    let write = request!(CommitWrite { kind: commit_write::Kind::PutEntry(put) });
+    let hello = client_frame::Body::Hello(request!(Hello { room: room }));
+    vec![
+        sample(request!(CreateRoomRequest { name: format!("{room}-new") })).without_existing_room(),
+        sample(request!(GetRoomRequest { name: room })),
+        sample(ListRoomsRequest::default()).without_existing_room(),
+        sample(request!(UpdateRoomRequest { name: room, metadata: [("a".to_owned(), "b".to_owned())] })),
+        sample(request!(DeleteRoomRequest { name: room })),
+        sample(request!(CommitRequest { parent: room, writes: [write] })).needing(Scope::StateWrite),
+        sample(request!(WatchRoomRequest { name: room, topics: [Topic::Messages as i32] }))
+            .needing(Scope::MessagingRead),
+        sample(request!(ClientFrame { body: hello })).needing(Scope::None),
+        sample(GetLimitsRequest {}).without_existing_room(),
+    ]
+}
+
+fn messages(room: &str) -> Vec<Sample> {
+    let message = request!(NewMessage { body: "hello" });
+    vec![
+        sample(request!(PostMessageRequest { parent: room, message: message.clone() })),
+        sample(request!(FollowMessagesRequest { parent: room })),
+        sample(request!(SendEphemeralRequest { parent: room, message: message })).needing(Scope::MessagingBroadcast),
+        sample(request!(ReceiveEphemeralRequest { parent: room })),
+    ]
+}
+
+async fn state(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let name = &format!("{room}/state/a");
+    let revision = client.put_entry(request!(PutEntryRequest { name: name, value: "a" })).await?.revision;
+    let limits = StateLimits { max_entries: 10, ..Default::default() };
+    Ok(vec![
+        sample(request!(PutEntryRequest { name: name, value: "b" })),
+        sample(request!(AddToEntryRequest { name: format!("{room}/state/count"), delta: 1 })),
+        sample(request!(DeleteEntryRequest { name: name })),
+        sample(request!(GetEntryRequest { name: name })),
+        sample(request!(ListEntriesRequest { parent: room })).needing(Scope::StateRead),
+        sample(request!(ListEntryChangesRequest { parent: room, after_revision: revision })).needing(Scope::StateRead),
+        sample(request!(WatchEntriesRequest { parent: room })).needing(Scope::StateRead),
+        sample(request!(RequestProgressRequest { parent: room })).needing(Scope::StateRead),
+        sample(request!(DescribeStateRequest { parent: room })).needing(Scope::StateRead),
+        sample(request!(UpdateStateLimitsRequest { parent: room, limits: limits })),
+    ])
+}
+
+async fn queues(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let queue = &format!("{room}/queues/jobs");
+    let other = &format!("{room}/queues/other");
+    let send = request!(SendItemsRequest { parent: queue, items: vec![request!(NewItem { body: "job" }); 2] });
+    let ready_item = client.send_items(send.clone()).await?.first_item + 1;
+    let received = client.receive_items(request!(ReceiveItemsRequest { parent: queue })).await?;
+    let delivery = received.deliveries.first().and_then(|delivery| delivery.id).context("no delivery")?;
+    let settings = QueueSettings { max_attempts: Some(9), ..Default::default() };
+    Ok(vec![
+        sample(request!(CreateQueueRequest { name: other })),
+        sample(request!(UpdateQueueRequest { name: queue, settings: settings })),
+        sample(request!(DeleteQueueRequest { name: queue })),
+        sample(send),
+        sample(request!(ReceiveItemsRequest { parent: queue })),
+        sample(request!(ConsumeItemsRequest { parent: queue })),
+        sample(request!(AckDeliveriesRequest { parent: queue, deliveries: [delivery] })),
+        sample(request!(NackDeliveriesRequest { parent: queue, deliveries: [delivery] })),
+        sample(request!(ExtendLeasesRequest { parent: queue, deliveries: [delivery] })),
+        sample(request!(CancelItemsRequest { parent: queue, items: [ready_item] })),
+        sample(request!(MoveItemsRequest { parent: queue, destination: other })),
+        sample(request!(PurgeItemsRequest { parent: queue })),
+        sample(request!(ListItemsRequest { parent: queue })),
+        sample(request!(GetItemRequest { parent: queue, item: ready_item })),
+        sample(request!(GetQueueStatsRequest { name: queue })),
+        sample(request!(GetQueueRequest { name: queue })),
+        sample(request!(ListQueuesRequest { parent: room })),
+    ])
+}
+
+async fn documents(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let name = &format!("{room}/documents/notes");
+    // The given Yjs client inserts "hi" into the text `t`.
+    let push = |client: u8| {
+        request!(PushUpdateRequest { name: name, update: vec![1, 1, client, 0, 4, 1, 1, b't', 2, b'h', b'i', 0] })
+    };
+    client.push_update(push(1)).await?;
+    let version = client.create_document_version(request!(CreateDocumentVersionRequest { name: name })).await?.version;
+    client.push_update(push(2)).await?;
+    let patch = r#"[{"op": "add", "path": "/m", "value": {"key": 1}}]"#;
+    Ok(vec![
+        sample(request!(OpenDocumentRequest { name: name })),
+        sample(push(3)),
+        sample(request!(EditTextRequest { name: name, root: "t", edits: [request!(TextEdit { insert: "!" })] })),
+        sample(request!(PatchDocumentRequest { name: name, patch: patch })),
+        sample(request!(DescribeDocumentRequest { name: name })),
+        sample(request!(CreateDocumentVersionRequest { name: name })),
+        sample(request!(ListDocumentVersionsRequest { parent: name })),
+        sample(request!(DeleteDocumentVersionRequest { name: name, version: version })),
+        sample(request!(DiffDocumentRequest { name: name, from_version: version })),
+        sample(request!(RestoreDocumentRequest { name: name, target: Target::Version(version) })),
+        sample(request!(ListDocumentsRequest { parent: room })).needing(Scope::SyncRead).filtering("notes"),
+        sample(request!(RenameDocumentRequest { name: name, new_name: format!("{name}-renamed") })),
+        sample(request!(DeleteDocumentRequest { name: name })),
+        sample(request!(SendAwarenessRequest { name: name, payload: "here" })),
+    ])
+}
+
+async fn participants(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let attach = request!(AttachParticipantRequest { parent: room, participant: "ada#phone" });
+    let attached = client.attach_participant(attach).await?.participant.context("no participant")?;
+    Ok(vec![
+        sample(request!(AttachParticipantRequest { parent: room })),
+        sample(request!(DetachParticipantRequest { name: attached.name, uid: attached.uid })),
+        sample(request!(ListParticipantsRequest { parent: room })),
+        sample(request!(WatchParticipantsRequest { parent: room })),
+    ])
+}
+
+async fn secrets(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let name = &format!("{room}/secrets/password");
+    let put = request!(PutSecretRequest { name: name, value: "sesame" });
+    client.put_secret(put.clone()).await?;
+    Ok(vec![
+        sample(put),
+        sample(request!(GetSecretRequest { name: name })),
+        sample(request!(DeleteSecretRequest { name: name })),
+        sample(request!(ListSecretsRequest { parent: room })).needing(Scope::SecretsRead),
+    ])
+}
+
+async fn room_keys(client: &Client, room: &str) -> Result<Vec<Sample>> {
+    let create = request!(CreateRoomKeyRequest { parent: room, participant: "guest", invite: Invite::default() });
+    let invite = client.create_room_key(create.clone()).await?;
+    Ok(vec![
+        sample(create),
+        sample(request!(RedeemInviteRequest { parent: room, invite: invite.key })),
+        sample(request!(RevokeRoomKeyRequest { name: invite.name })),
+        sample(request!(ListRoomKeysRequest { parent: room })),
+    ])
+}
+
+async fn projects(fixture: &Fixture) -> Result<Vec<Sample>> {
+    let key = &create_key(&fixture.user(&fixture.key).await?, ApiKeyFormat::Conclave).await?.name;
+    let provider = &format!("{PROJECT}/identityProviders/office");
+    let samples = [
+        sample(GetCallerRequest {}),
+        sample(request!(CreateProjectRequest { name: "projects/new" })),
+        sample(ListProjectsRequest {}),
+        sample(request!(CreateApiKeyRequest { parent: PROJECT })),
+        sample(request!(ListApiKeysRequest { parent: PROJECT })),
+        sample(request!(RotateApiKeyRequest { name: key })),
+        sample(request!(RevokeApiKeyRequest { name: key })),
+        sample(request!(CreateTokenRequest { parent: PROJECT, participant: "guest" })),
+        sample(request!(RevokeTokenRequest { parent: PROJECT, token_id: "ab".repeat(16) })),
+        sample(request!(RevokeParticipantRequest { parent: PROJECT, participant: "guest" })),
+        sample(request!(RestoreParticipantRequest { parent: PROJECT, participant: "guest" })),
+        sample(request!(ListRevocationsRequest { parent: PROJECT })),
+        sample(request!(PutIdentityProviderRequest { name: provider, identity_provider: fixture.provider()? })),
+        sample(request!(DeleteIdentityProviderRequest { name: provider })),
+        sample(request!(ListIdentityProvidersRequest { parent: PROJECT })),
+    ];
+    Ok(samples.map(Sample::without_existing_room).into())
+}
