@@ -15,12 +15,14 @@ mod layers;
 pub(crate) mod options;
 mod parse;
 mod sample;
+mod tls;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use conclave_cluster::ClusterToken;
 use conclave_telemetry::LogFormat;
+use conclave_tls::{NodeTlsMode, PlainText};
 use conclave_types::ProjectId;
 
 use crate::flags::{GatewayFlags, HostFlags};
@@ -29,6 +31,7 @@ pub use dev::{DevConfig, DevDataLocation, load_dev};
 pub use error::{ConfigError, Source};
 use layers::Layers;
 pub use sample::sample;
+pub use tls::{GatewayTlsConfig, NodeTlsConfig, network_to_hosts};
 
 /// Configuration of the `host` role.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +48,10 @@ pub struct HostConfig {
     pub zone: String,
     /// Limits on the size of the Raft log.
     pub log_bounds: LogBounds,
+    /// Mutual TLS on the internal port; `None` means plain text.
+    pub node_tls: Option<NodeTlsConfig>,
+    /// Bind address of the plain-text port for health checks and metrics, if any.
+    pub probe_listen: Option<Address>,
     /// True if the host may listen on a non-loopback address without TLS.
     pub insecure: bool,
     /// Log filter in `tracing` syntax.
@@ -118,6 +125,12 @@ pub struct GatewayConfig {
     pub listen: Address,
     /// Internal addresses of one or more hosts, from which the gateway fetches the shard map.
     pub hosts: Vec<Address>,
+    /// TLS for clients; `None` means plain text.
+    pub tls: Option<GatewayTlsConfig>,
+    /// Mutual TLS to the hosts; `None` means plain text.
+    pub node_tls: Option<NodeTlsConfig>,
+    /// Bind address of the plain-text port for health checks and metrics, if any.
+    pub probe_listen: Option<Address>,
     /// True if the gateway may listen on a non-loopback address without TLS.
     pub insecure: bool,
     /// True if the gateway serves gRPC reflection.
@@ -145,7 +158,13 @@ pub fn process_environment() -> Vec<(String, String)> {
 /// Loads the configuration of `conclave host`.
 pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<HostConfig, ConfigError> {
     let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
-    let (listen, insecure) = listener(&layers, &options::HOST_LISTEN, &options::HOST_INSECURE)?;
+    let listen = layers.required(&options::HOST_LISTEN, parse::address)?;
+    let insecure = layers.required(&options::HOST_INSECURE, parse::boolean)?;
+    let node_tls = NodeTlsConfig::from_layers(&layers)?;
+    if !insecure && node_tls.as_ref().is_none_or(|tls| tls.mode != NodeTlsMode::Require) {
+        let remedy = "use cluster.node_tls_cert in mode require";
+        tls::check_plain_text_listener(&listen, &options::HOST_LISTEN, &options::HOST_INSECURE, remedy)?;
+    }
     let advertise = layers.optional(&options::HOST_ADVERTISE, parse::connectable_address)?;
     let bootstrap = bootstrap(&layers)?;
     check_advertised_address(&listen, advertise.as_ref(), &bootstrap)?;
@@ -167,6 +186,8 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
             version_interval: layers
                 .required(&options::CLUSTER_VERSION_INTERVAL_S, parse::document_version_interval)?,
         },
+        probe_listen: layers.optional(&options::HOST_PROBE_LISTEN, parse::address)?,
+        node_tls,
         listen,
         advertise,
         bootstrap,
@@ -177,9 +198,23 @@ pub fn load_host(flags: &HostFlags, environment: &[(String, String)]) -> Result<
 /// Loads the configuration of `conclave gateway`.
 pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> Result<GatewayConfig, ConfigError> {
     let layers = Layers::gather(flags.common.config.as_deref(), environment, flags.given())?;
-    let (listen, insecure) = listener(&layers, &options::GATEWAY_LISTEN, &options::GATEWAY_INSECURE)?;
+    let listen = layers.required(&options::GATEWAY_LISTEN, parse::address)?;
+    let insecure = layers.required(&options::GATEWAY_INSECURE, parse::boolean)?;
+    let tls = GatewayTlsConfig::from_layers(&layers)?;
+    let node_tls = NodeTlsConfig::from_layers(&layers)?;
+    if !insecure && tls.as_ref().is_none_or(|tls| tls.plain_text == PlainText::Accept) {
+        let remedy = "use gateway.tls_cert without gateway.tls_accept_plain";
+        tls::check_plain_text_listener(&listen, &options::GATEWAY_LISTEN, &options::GATEWAY_INSECURE, remedy)?;
+    }
+    let hosts = layers.required(&options::GATEWAY_HOSTS, parse::addresses)?;
+    if !insecure && tls.is_some() {
+        tls::check_forwarding_is_encrypted(&hosts, node_tls.as_ref())?;
+    }
     Ok(GatewayConfig {
-        hosts: layers.required(&options::GATEWAY_HOSTS, parse::addresses)?,
+        hosts,
+        tls,
+        node_tls,
+        probe_listen: layers.optional(&options::GATEWAY_PROBE_LISTEN, parse::address)?,
         reflection: layers.required(&options::GATEWAY_REFLECTION, parse::boolean)?,
         page: layers.required(&options::GATEWAY_PAGE, parse::boolean)?,
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
@@ -206,26 +241,6 @@ pub fn read_token_file(path: &str) -> Result<ClusterToken, ConfigError> {
     let field = options::CLUSTER_TOKEN_FILE.field();
     let invalid = |rule| ConfigError::InvalidValue { field, value: path.to_owned(), place: place(), rule };
     parse::token_file(path).map_err(invalid)
-}
-
-/// Returns the listen address and the value of the `insecure` option. Fails if the address is not loopback and
-/// `insecure` is off.
-fn listener(
-    layers: &Layers,
-    listen: &'static options::Spec,
-    insecure: &'static options::Spec,
-) -> Result<(Address, bool), ConfigError> {
-    let (address, allowed) = (layers.required(listen, parse::address)?, layers.required(insecure, parse::boolean)?);
-    if !address.is_loopback() && !allowed {
-        return Err(ConfigError::Conflict {
-            problem: format!(
-                "{} = {address} is reachable from other machines, and traffic is not encrypted",
-                listen.field()
-            ),
-            remedy: format!("listen on 127.0.0.1, or set {} when the network is trusted", insecure.field()),
-        });
-    }
-    Ok((address, allowed))
 }
 
 fn bootstrap(layers: &Layers) -> Result<Bootstrap, ConfigError> {

@@ -20,6 +20,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use conclave_cluster::ClusterToken;
+use conclave_network::Network;
 
 use crate::config::{self, Address, Bootstrap, ConfigError, GatewayConfig, HostConfig};
 use crate::flags::{GatewayFlags, HostFlags, Output};
@@ -65,6 +66,11 @@ pub async fn run(arguments: DoctorArgs) -> Result<()> {
 
 async fn host(config: &HostConfig) -> Vec<Finding> {
     let token = &config.cluster.token;
+    let own = config.advertise.as_ref().unwrap_or(&config.listen);
+    let network = match config.node_tls.as_ref().map(|tls| tls.load_for_host(&own.to_string())).transpose() {
+        Ok(tls) => tls.map(|tls| tls.network()).unwrap_or_default(),
+        Err(error) => return misconfigured(&error),
+    };
     let mut findings = vec![loaded(), machine::processor()];
     findings.extend(machine::memory());
     findings.push(machine::check_own_open_file_limit());
@@ -73,7 +79,6 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let (found, known) = folder::look(config);
     findings.push(found);
     findings.extend(check_data_disk(&config.data).await);
-    let own = config.advertise.as_ref().unwrap_or(&config.listen);
     let (others, need) = match &config.bootstrap {
         Bootstrap::Found { hosts } => (addresses(hosts, own), Need::NoHosts),
         // A host that joins a cluster must reach an existing host only on its first start. On later starts, the other
@@ -82,15 +87,20 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
         Bootstrap::Join { through } => (addresses(through, own), Need::NoHosts),
         Bootstrap::Known => (known.unwrap_or_default(), Need::NoHosts),
     };
-    findings.extend(peers(&others, token, need).await);
+    findings.extend(peers(&network, &others, token, need).await);
     findings
 }
 
 async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
+    let client_tls = config.tls.as_ref().map(|tls| tls.load()).transpose();
+    let network = match client_tls.and_then(|_| config::network_to_hosts(config.node_tls.as_ref())) {
+        Ok(network) => network,
+        Err(error) => return misconfigured(&error),
+    };
     let mut findings = vec![loaded(), machine::check_own_open_file_limit()];
     findings.push(port::evaluate(&config.listen, &port::read(&config.listen, port::is_gateway(&config.listen)).await));
     let hosts: Vec<String> = config.hosts.iter().map(Address::to_string).collect();
-    findings.extend(peers(&hosts, &config.token, Need::AtLeastOneHost).await);
+    findings.extend(peers(&network, &hosts, &config.token, Need::AtLeastOneHost).await);
     findings
 }
 
@@ -120,8 +130,8 @@ async fn check_data_disk(data: &Path) -> Vec<Finding> {
     }
 }
 
-async fn peers(addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Finding> {
-    let greeted = peers::probe_hosts(addresses, token).await;
+async fn peers(network: &Network, addresses: &[String], token: &ClusterToken, need: Need) -> Vec<Finding> {
+    let greeted = peers::probe_hosts(network, addresses, token).await;
     let mut findings = peers::evaluate(&greeted, need);
     findings.extend(peers::check_clocks(&greeted));
     findings

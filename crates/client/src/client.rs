@@ -6,6 +6,7 @@ use conclave_network::{HTTP2_FRAME_BYTES, Network};
 use conclave_proto::codec::MessageCodec;
 use conclave_proto::methods::Call;
 use conclave_proto::v1;
+use conclave_tls::ClientTls;
 use http::uri::PathAndQuery;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -35,15 +36,18 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects to a gateway at `host:port` (plain text) or a URL, with a participant token.
+    /// Connects to a gateway at `host:port` (plain text) or a URL, with a participant token. For an `https://` URL,
+    /// the gateway's certificate must be signed by a CA that the system trusts.
     pub async fn connect(address: &str, token: &str) -> Result<Client, ClientError> {
         Client::connect_over(&Network::System, address, token).await
     }
 
-    /// Like [`Client::connect`], but uses `network` instead of the operating system's network.
+    /// Like [`Client::connect`], but uses `network` instead of the operating system's network. The network of a
+    /// [`ClientTls`] uses TLS for every address.
     pub async fn connect_over(network: &Network, address: &str, token: &str) -> Result<Client, ClientError> {
         let invalid = |what: &str| ClientError::new(Code::InvalidArgument, None, what);
-        let url = if address.contains("://") { address.to_owned() } else { format!("http://{address}") };
+        let scheme = if matches!(network, Network::Tls(_)) { "https" } else { "http" };
+        let url = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
         let mut authorization: MetadataValue<Ascii> =
             format!("Bearer {token}").parse().map_err(|_| invalid("the token must be printable ASCII"))?;
         authorization.set_sensitive(true);
@@ -57,6 +61,12 @@ impl Client {
             .http2_keep_alive_interval(PING_INTERVAL)
             .keep_alive_timeout(PING_TIMEOUT)
             .keep_alive_while_idle(true);
+        let network = match network {
+            Network::System if endpoint.uri().scheme() == Some(&http::uri::Scheme::HTTPS) => {
+                ClientTls::from_files(None, None).map_err(|error| invalid(&error.to_string()))?.network()
+            }
+            _ => network.clone(),
+        };
         let channel = network.connect(&endpoint).await;
         let channel = channel
             .map_err(|error| ClientError::new(Code::Unavailable, None, format!("{address}: {}", chain(&error))))?;

@@ -4,6 +4,8 @@
 //! - the host's copy of the cluster table, and its own entry in that table;
 //! - the metadata gRPC service.
 
+mod node_addresses;
+
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 

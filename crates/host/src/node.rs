@@ -6,6 +6,7 @@
 //! waiting for the metadata group.
 
 pub(crate) mod admin;
+mod directory;
 mod metrics;
 mod registry;
 mod shards;
@@ -22,7 +23,7 @@ use conclave_raft::{Group, LogSyncer, LogWriter, RaftNode, RaftOptions};
 use conclave_storage::{Engine, EngineError};
 use conclave_telemetry::instruments::HostInstruments;
 use conclave_telemetry::{Figures, Source};
-use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service};
+use conclave_transport::{GrpcTransport, LocalIdentity, PeerTransportOptions, peer_service_checking_certificates};
 use conclave_types::Clock;
 use futures::stream::{self, StreamExt};
 use parking_lot::{Mutex, RwLock};
@@ -45,6 +46,7 @@ use crate::node::admin::Admin;
 use crate::serving::Serving;
 use crate::shard::Shard;
 use crate::workers::{Blocking, Workers};
+use directory::ClusterDirectory;
 use shards::{ReplicaManager, ReportedHostClocks};
 
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
@@ -107,6 +109,8 @@ pub struct Host {
     serving: Arc<Serving>,
     transport: Arc<GrpcTransport>,
     admin: Arc<Admin>,
+    /// The reason why the host is not ready, if any.
+    missing: watch::Receiver<Option<String>>,
     tasks: TaskTracker,
     /// Task that opens the replicas that the cluster's table assigns to this host.
     keeper: JoinHandle<()>,
@@ -143,6 +147,8 @@ impl Host {
             leadership_changed: watch::channel(()).0,
             unopened: RwLock::default(),
             rebuilds: AtomicU64::new(0),
+            token: options.token.clone(),
+            root_key: Default::default(),
             instruments: options.instruments,
         });
         let (tasks, serve, keep) = (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
@@ -166,9 +172,9 @@ impl Host {
         let reading = engine.clone();
         let (serving_too, cluster_too) = (serving.clone(), cluster.clone());
         let admin = Admin { node, store, token: options.token, serving: serving_too, cluster: cluster_too, engine };
-        let host = Host { cluster, serving, transport, admin: Arc::new(admin), tasks, keeper, serve, keep };
         let (publisher, missing) = watch::channel(Some("the host is starting".to_owned()));
-        host.spawn_server(incoming, &raft, missing);
+        let host = Host { cluster, serving, transport, admin: Arc::new(admin), missing, tasks, keeper, serve, keep };
+        host.spawn_server(incoming, &raft);
         let observer = Observer { admin: host.admin.clone(), clocks: host.transport.clocks(), clock };
         host.tasks.spawn(observer.run(publisher, host.keep.clone()));
         host.tasks.spawn(shards::publish_shards_led_here(host.serving.clone(), advertise, led, host.keep.clone()));
@@ -198,6 +204,16 @@ impl Host {
                 admin.read(figures);
             }
         })
+    }
+
+    /// Returns a watch channel with the reason why the host is not ready, or `None` while the host is ready.
+    pub fn unready_reason(&self) -> watch::Receiver<Option<String>> {
+        self.missing.clone()
+    }
+
+    /// Adds the HTTP endpoint `/ready` to `routes`.
+    pub fn add_readiness_endpoint(&self, routes: Routes) -> Routes {
+        readiness::add_readiness_endpoint(routes, self.missing.clone())
     }
 
     /// Returns the Raft groups that have a replica on this host, including the metadata group.
@@ -271,11 +287,11 @@ impl Host {
         self.tasks.wait().await;
     }
 
-    /// Serves peers, gateways and operators. `missing` holds the reason why the host is not ready, if any.
-    fn spawn_server(&self, incoming: Incoming, raft: &Arc<RaftNode>, missing: watch::Receiver<Option<String>>) {
+    /// Serves peers, gateways and operators.
+    fn spawn_server(&self, incoming: Incoming, raft: &Arc<RaftNode>) {
         let admin = Admin::clone(&self.admin);
-        let pages =
-            readiness::add_readiness_endpoint(metrics::add_metrics_endpoint(Routes::default(), admin.clone()), missing);
+        let pages = self.add_readiness_endpoint(metrics::add_metrics_endpoint(Routes::default(), admin.clone()));
+        let directory = Arc::new(ClusterDirectory(self.cluster.clone()));
         // The peer, metadata and admin services are outside the concurrency limit for client calls, so client load
         // cannot block them.
         let router = Server::builder()
@@ -289,7 +305,7 @@ impl Host {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(HTTP2_FRAME_BYTES)
             .add_routes(api::add_services(pages, self.serving.clone()))
-            .add_service(peer_service(&self.transport, raft.handler()))
+            .add_service(peer_service_checking_certificates(&self.transport, raft.handler(), directory))
             .add_service(self.cluster.meta_service())
             .add_service(AdminServiceServer::new(admin));
         let serve = self.serve.clone();

@@ -9,12 +9,14 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tonic::transport::server::{Connected, TcpIncoming};
 
-use crate::{Coalescing, Connection};
+use crate::{Caller, Coalescing, Connection};
 
 /// Stream of incoming connections.
 pub enum Incoming {
     /// Connections from TCP listeners, with Nagle's algorithm disabled.
     System(SelectAll<TcpIncoming>),
+    /// Connections of a TLS port whose handshake is complete. The port may also accept plain text.
+    Tls(BoxStream<'static, io::Result<Accepted>>),
     Other(BoxStream<'static, io::Result<Box<dyn Connection>>>),
 }
 
@@ -26,9 +28,13 @@ impl From<TcpListener> for Incoming {
 
 impl From<Vec<TcpListener>> for Incoming {
     fn from(listeners: Vec<TcpListener>) -> Self {
-        let incoming = listeners.into_iter().map(|listener| TcpIncoming::from(listener).with_nodelay(Some(true)));
-        Incoming::System(incoming.collect())
+        Incoming::System(accept_tcp(listeners))
     }
+}
+
+/// Returns the connections of all `listeners`, with Nagle's algorithm disabled.
+pub fn accept_tcp(listeners: Vec<TcpListener>) -> SelectAll<TcpIncoming> {
+    listeners.into_iter().map(|listener| TcpIncoming::from(listener).with_nodelay(Some(true))).collect()
 }
 
 impl Stream for Incoming {
@@ -36,7 +42,8 @@ impl Stream for Incoming {
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         match self.get_mut() {
-            Incoming::System(incoming) => incoming.poll_next_unpin(cx).map_ok(Coalescing::new).map_ok(Accepted::System),
+            Incoming::System(incoming) => incoming.poll_next_unpin(cx).map_ok(Accepted::plain_text),
+            Incoming::Tls(incoming) => incoming.poll_next_unpin(cx),
             Incoming::Other(incoming) => incoming.poll_next_unpin(cx).map_ok(Accepted::Other),
         }
     }
@@ -45,20 +52,37 @@ impl Stream for Incoming {
 /// An accepted connection.
 pub enum Accepted {
     System(Coalescing<TcpStream>),
+    Tls(Coalescing<Box<dyn Connection>>, Caller),
     Other(Box<dyn Connection>),
 }
 
-impl Connected for Accepted {
-    /// Empty, because no code uses the remote address.
-    type ConnectInfo = ();
+impl Accepted {
+    pub fn plain_text(stream: TcpStream) -> Accepted {
+        Accepted::System(Coalescing::new(stream))
+    }
 
-    fn connect_info(&self) {}
+    /// Wraps a TLS stream. Small writes are combined before they are encrypted, so that they share one TLS record.
+    pub fn tls(stream: impl Connection, caller: Caller) -> Accepted {
+        Accepted::Tls(Coalescing::new(Box::new(stream)), caller)
+    }
+}
+
+impl Connected for Accepted {
+    type ConnectInfo = Caller;
+
+    fn connect_info(&self) -> Caller {
+        match self {
+            Accepted::Tls(_, caller) => caller.clone(),
+            Accepted::System(_) | Accepted::Other(_) => Caller::Anonymous,
+        }
+    }
 }
 
 impl AsyncRead for Accepted {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Accepted::System(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Accepted::Tls(stream, _) => Pin::new(stream).poll_read(cx, buffer),
             Accepted::Other(stream) => Pin::new(stream).poll_read(cx, buffer),
         }
     }
@@ -68,6 +92,7 @@ impl AsyncWrite for Accepted {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Accepted::System(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Accepted::Tls(stream, _) => Pin::new(stream).poll_write(cx, bytes),
             Accepted::Other(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
@@ -79,6 +104,7 @@ impl AsyncWrite for Accepted {
     ) -> Poll<io::Result<usize>> {
         match self.get_mut() {
             Accepted::System(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Accepted::Tls(stream, _) => Pin::new(stream).poll_write_vectored(cx, slices),
             Accepted::Other(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         }
     }
@@ -87,6 +113,7 @@ impl AsyncWrite for Accepted {
     fn is_write_vectored(&self) -> bool {
         match self {
             Accepted::System(stream) => stream.is_write_vectored(),
+            Accepted::Tls(stream, _) => stream.is_write_vectored(),
             Accepted::Other(stream) => stream.is_write_vectored(),
         }
     }
@@ -94,6 +121,7 @@ impl AsyncWrite for Accepted {
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Accepted::System(stream) => Pin::new(stream).poll_flush(cx),
+            Accepted::Tls(stream, _) => Pin::new(stream).poll_flush(cx),
             Accepted::Other(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
@@ -101,6 +129,7 @@ impl AsyncWrite for Accepted {
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         match self.get_mut() {
             Accepted::System(stream) => Pin::new(stream).poll_shutdown(cx),
+            Accepted::Tls(stream, _) => Pin::new(stream).poll_shutdown(cx),
             Accepted::Other(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }

@@ -39,6 +39,9 @@ pub struct Coalescing<T> {
     /// Number of writes in `buffer`.
     writes: u32,
     is_write_scheduled: bool,
+    /// True if `buffer` was written to `inner`, and `inner` was not flushed since. TLS keeps the bytes that do not fit
+    /// into the socket until it is flushed.
+    is_flush_needed: bool,
     due: Arc<Due>,
     /// Number of upcoming writes that are not buffered.
     unbuffered_writes: u32,
@@ -69,6 +72,7 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
             written: 0,
             writes: 0,
             is_write_scheduled: false,
+            is_flush_needed: false,
             due: Arc::default(),
             unbuffered_writes: 0,
             backoff: 0,
@@ -97,6 +101,7 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
                 bytes => self.written += bytes,
             }
+            self.is_flush_needed = true;
         }
         if std::mem::take(&mut self.is_write_scheduled) {
             self.backoff = if self.writes > 1 { 0 } else { MAX_UNBUFFERED_WRITES.min(2 * self.backoff + 1) };
@@ -104,6 +109,12 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
         }
         // Free the memory, because a gateway may have very many idle connections.
         (self.buffer, self.written, self.writes) = (Vec::new(), 0, 0);
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_flush_inner(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.inner).poll_flush(cx))?;
+        self.is_flush_needed = false;
         Poll::Ready(Ok(()))
     }
 }
@@ -118,6 +129,9 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<T> {
         }
         // Leave a write error to the next flush, so that the caller still gets what the peer has sent.
         let _ = this.poll_write_buffer_if_due(cx);
+        if this.is_flush_needed {
+            let _ = this.poll_flush_inner(cx);
+        }
         read
     }
 }
@@ -161,7 +175,7 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
             this.schedule_write(cx);
         }
         ready!(this.poll_write_buffer_if_due(cx))?;
-        Pin::new(&mut this.inner).poll_flush(cx)
+        this.poll_flush_inner(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -19,7 +19,7 @@ use crate::{Coalescing, Connection};
 /// A connection that is being made.
 pub type Dialing = Pin<Box<dyn Future<Output = io::Result<Box<dyn Connection>>> + Send>>;
 
-/// A replacement for the system's TCP network, such as a simulated one.
+/// A replacement for plain TCP, such as TLS or a simulated network.
 pub trait Dial: Send + Sync + 'static {
     /// Connects to `host:port`.
     fn dial(&self, address: &str) -> Dialing;
@@ -31,6 +31,8 @@ pub enum Network {
     /// The operating system's name resolution and TCP.
     #[default]
     System,
+    /// TLS over TCP, whatever the scheme of the endpoint's URL. The endpoint's TCP settings have no effect.
+    Tls(Arc<dyn Dial>),
     /// A custom network. The endpoint's TCP settings have no effect on it.
     Other(Arc<dyn Dial>),
 }
@@ -39,6 +41,7 @@ impl fmt::Debug for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Network::System => "System",
+            Network::Tls(_) => "Tls",
             Network::Other(_) => "Other",
         })
     }
@@ -49,7 +52,7 @@ impl Network {
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Channel, Error> {
         match self {
             Network::System => endpoint.connect().await,
-            Network::Other(dial) => endpoint.connect_with_connector(connector(dial.clone())).await,
+            Network::Tls(dial) | Network::Other(dial) => endpoint.connect_with_connector(connector(dial.clone())).await,
         }
     }
 
@@ -57,7 +60,7 @@ impl Network {
     pub fn connect_lazy(&self, endpoint: &Endpoint) -> Channel {
         match self {
             Network::System => endpoint.connect_lazy(),
-            Network::Other(dial) => endpoint.connect_with_connector_lazy(connector(dial.clone())),
+            Network::Tls(dial) | Network::Other(dial) => endpoint.connect_with_connector_lazy(connector(dial.clone())),
         }
     }
 
@@ -75,8 +78,25 @@ impl Network {
                 let coalescing = |stream: TokioIo<TcpStream>| TokioIo::new(Coalescing::new(stream.into_inner()));
                 endpoint.connect_with_connector_lazy(MapResponse::new(tcp, coalescing))
             }
+            Network::Tls(dial) => {
+                let dial = CoalescingDial { inner: dial.clone(), connect_timeout };
+                endpoint.connect_with_connector_lazy(connector(Arc::new(dial)))
+            }
             Network::Other(_) => self.connect_lazy(&endpoint.clone().connect_timeout(connect_timeout)),
         }
+    }
+}
+
+/// Dials with a timeout, and combines the small writes of each connection.
+struct CoalescingDial {
+    inner: Arc<dyn Dial>,
+    connect_timeout: Duration,
+}
+
+impl Dial for CoalescingDial {
+    fn dial(&self, address: &str) -> Dialing {
+        let dialing = tokio::time::timeout(self.connect_timeout, self.inner.dial(address));
+        Box::pin(async { Ok(Box::new(Coalescing::new(dialing.await??)) as Box<dyn Connection>) })
     }
 }
 

@@ -1,15 +1,20 @@
 //! Abstracts how the processes of a cluster open and accept connections.
 //!
-//! Production uses TCP as tonic and hyper provide it. A simulation supplies its own network, so that it can drop, delay
-//! and cut traffic. This crate must not know the messages that run over a connection.
+//! Production uses TCP as tonic and hyper provide it, or TLS as `conclave-tls` provides it. A simulation supplies its
+//! own network, so that it can drop, delay and cut traffic. This crate must not know the messages that run over a
+//! connection.
 
 mod accepted;
+mod caller;
 mod coalescing;
 mod dial;
+mod warning_limit;
 
-pub use accepted::{Accepted, Incoming};
+pub use accepted::{Accepted, Incoming, accept_tcp};
+pub use caller::{Caller, CallerCertificate};
 pub use coalescing::Coalescing;
 pub use dial::{Dial, Dialing, Network};
+pub use warning_limit::WarningLimit;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 

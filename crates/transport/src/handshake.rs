@@ -119,13 +119,19 @@ pub enum HandshakeError {
     Cluster { ours: ClusterUuid, theirs: ClusterUuid },
     #[error("reached node {found} instead of node {expected}")]
     Node { expected: NodeUuid, found: NodeUuid },
+    #[error("the caller's TLS certificate is not valid for {address}, the address of node {node} that it claims to be")]
+    Certificate { node: NodeUuid, address: String },
+    #[error("no host knows node {0} at an address for which the caller's TLS certificate is valid")]
+    UnknownNode(NodeUuid),
 }
 
 impl From<HandshakeError> for Status {
     fn from(error: HandshakeError) -> Status {
         let code = match error {
             HandshakeError::Malformed(_) => Code::InvalidArgument,
-            HandshakeError::Token => Code::Unauthenticated,
+            HandshakeError::Token | HandshakeError::Certificate { .. } | HandshakeError::UnknownNode(_) => {
+                Code::Unauthenticated
+            }
             HandshakeError::Version { .. } | HandshakeError::Cluster { .. } | HandshakeError::Node { .. } => {
                 Code::FailedPrecondition
             }

@@ -11,6 +11,7 @@
 //! Start with [`handshake`] (peer authentication), then [`grpc_transport`] (the client side) and [`service`] (the
 //! server side).
 
+mod caller_check;
 pub mod clocks;
 mod frames;
 pub mod grpc_transport;
@@ -19,8 +20,9 @@ mod link;
 pub mod options;
 pub mod service;
 
+pub use caller_check::NodeDirectory;
 pub use clocks::{ClockReading, PeerClocks};
 pub use grpc_transport::GrpcTransport;
 pub use handshake::{HandshakeError, LocalIdentity, PROTOCOL_VERSION};
 pub use options::PeerTransportOptions;
-pub use service::{PeerMux, peer_service};
+pub use service::{PeerMux, peer_service, peer_service_checking_certificates};

@@ -4,6 +4,7 @@ mod dispatch;
 
 use std::sync::Arc;
 
+use conclave_network::Caller;
 use conclave_proto::internal::v1::{
     MuxMessage, PeerFrame,
     peer_service_server::{PeerService, PeerServiceServer},
@@ -16,6 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::task::TaskTracker;
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::caller_check::{CallerCheck, NodeDirectory, PendingCheck};
 use crate::frames::{clock_message, hello_message, pack};
 use crate::grpc_transport::GrpcTransport;
 use crate::handshake::HandshakeError;
@@ -27,9 +29,26 @@ use dispatch::Dispatcher;
 /// stream, which applies backpressure to the peer.
 const ANSWER_QUEUE: usize = 1_024;
 
-/// The service for the host's internal listener. Its tasks belong to `transport` and end with it.
+/// Returns the service for a listener without TLS. Its tasks belong to `transport` and end with it.
 pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) -> PeerServiceServer<PeerMux> {
-    let mux = PeerMux { handler, context: transport.context().clone(), tasks: transport.tasks().clone() };
+    service(transport, handler, None)
+}
+
+/// Like [`peer_service`], but checks the certificate of each caller that has one against the addresses in `directory`.
+pub fn peer_service_checking_certificates(
+    transport: &GrpcTransport,
+    handler: Arc<dyn PeerHandler>,
+    directory: Arc<dyn NodeDirectory>,
+) -> PeerServiceServer<PeerMux> {
+    service(transport, handler, Some(CallerCheck::new(directory)))
+}
+
+fn service(
+    transport: &GrpcTransport,
+    handler: Arc<dyn PeerHandler>,
+    caller_check: Option<Arc<CallerCheck>>,
+) -> PeerServiceServer<PeerMux> {
+    let mux = PeerMux { handler, caller_check, context: transport.context().clone(), tasks: transport.tasks().clone() };
     PeerServiceServer::new(mux)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
@@ -37,6 +56,7 @@ pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) ->
 
 pub struct PeerMux {
     handler: Arc<dyn PeerHandler>,
+    caller_check: Option<Arc<CallerCheck>>,
     context: Arc<LinkContext>,
     tasks: TaskTracker,
 }
@@ -49,8 +69,9 @@ impl PeerService for PeerMux {
         if self.context.cancelled.is_cancelled() {
             return Err(Status::unavailable("the transport has stopped"));
         }
+        let caller = request.extensions().get::<Caller>().cloned().unwrap_or(Caller::Anonymous);
         let mut inbound = request.into_inner();
-        let (peer, lane) = self.greet(&mut inbound).await?;
+        let (peer, lane, pending_check) = self.greet(&mut inbound, caller).await?;
         // Capacity 1: while one message waits to be sent, frames accumulate for the next.
         let (outbound, messages) = mpsc::channel(1);
         let hello = hello_message(self.context.identity.hello(None, lane), self.context.clocks.own());
@@ -59,25 +80,33 @@ impl PeerService for PeerMux {
         let (answers, waiting) = mpsc::channel(ANSWER_QUEUE);
         let dispatcher = Dispatcher::new(self.handler.clone(), lane, answers, self.tasks.clone(), self.context.clone());
         let stream = PeerStream { peer, lane, context: self.context.clone(), outbound };
-        self.tasks.spawn(stream.serve(inbound, dispatcher, waiting));
+        self.tasks.spawn(stream.serve(inbound, pending_check, dispatcher, waiting));
         Ok(Response::new(ReceiverStream::new(messages)))
     }
 }
 
 impl PeerMux {
-    async fn greet(&self, inbound: &mut Streaming<MuxMessage>) -> Result<(NodeUuid, Lane), Status> {
+    async fn greet(
+        &self,
+        inbound: &mut Streaming<MuxMessage>,
+        caller: Caller,
+    ) -> Result<(NodeUuid, Lane, Option<PendingCheck>), Status> {
         let first = timeout(self.context.options.connect_timeout, inbound.message())
             .await
             .map_err(|_| Status::deadline_exceeded("no hello came"))??
             .ok_or_else(|| Status::cancelled("the stream ended before the hello"))?;
         let hello = first.hello.ok_or(HandshakeError::Malformed("hello"))?;
-        let accepted = self.context.identity.accept(&hello).inspect_err(|refusal| {
+        let (peer, lane) = self.context.identity.accept(&hello).inspect_err(|refusal| {
             tracing::warn!(%refusal, "refused a peer");
         })?;
-        if let Some(clock) = first.clock {
-            self.context.clocks.record_peer_clock(accepted.0, Timestamp(clock.wall_ms));
+        let pending_check = match &self.caller_check {
+            Some(check) => check.at_hello(peer, caller).await?,
+            None => None,
+        };
+        if let (Some(clock), None) = (first.clock, &pending_check) {
+            self.context.clocks.record_peer_clock(peer, Timestamp(clock.wall_ms));
         }
-        Ok(accepted)
+        Ok((peer, lane, pending_check))
     }
 }
 
@@ -90,21 +119,37 @@ struct PeerStream {
 }
 
 impl PeerStream {
-    async fn serve(self, inbound: Streaming<MuxMessage>, dispatcher: Dispatcher, answers: mpsc::Receiver<PeerFrame>) {
+    async fn serve(
+        self,
+        inbound: Streaming<MuxMessage>,
+        pending_check: Option<PendingCheck>,
+        dispatcher: Dispatcher,
+        answers: mpsc::Receiver<PeerFrame>,
+    ) {
         tokio::select! {
             () = self.context.cancelled.cancelled() => {
                 // Try to tell the peer why the stream ends. If the outbound channel is full or closed, the status is
                 // dropped.
                 let _ = self.outbound.try_send(Err(Status::unavailable("the node is stopping")));
             }
-            () = self.receive(inbound, dispatcher) => {}
+            received = self.receive(inbound, pending_check, dispatcher) => if let Err(refusal) = received {
+                let _ = self.outbound.try_send(Err(refusal.into()));
+            },
             () = self.answer(answers) => {}
         }
         tracing::debug!(peer = %self.peer, lane = ?self.lane, "peer stream has ended");
     }
 
-    async fn receive(&self, mut inbound: Streaming<MuxMessage>, dispatcher: Dispatcher) {
+    async fn receive(
+        &self,
+        mut inbound: Streaming<MuxMessage>,
+        mut pending_check: Option<PendingCheck>,
+        dispatcher: Dispatcher,
+    ) -> Result<(), HandshakeError> {
         while let Ok(Some(message)) = inbound.message().await {
+            if let Some(check) = pending_check.take() {
+                check.run().await?;
+            }
             if let Some(clock) = message.clock {
                 self.context.clocks.record_peer_clock(self.peer, Timestamp(clock.wall_ms));
             }
@@ -112,6 +157,7 @@ impl PeerStream {
                 dispatcher.accept(frame).await;
             }
         }
+        Ok(())
     }
 
     async fn answer(&self, mut answers: mpsc::Receiver<PeerFrame>) {

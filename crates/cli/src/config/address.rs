@@ -26,6 +26,11 @@ impl Address {
         self.host == "localhost" || self.ip().is_some_and(|ip| ip.is_loopback())
     }
 
+    /// True for `localhost`, `127.0.0.1` and `::1`, but not for the other loopback addresses.
+    pub fn is_localhost(&self) -> bool {
+        ["localhost", "127.0.0.1", "::1"].contains(&self.host.as_str())
+    }
+
     /// True for a wildcard address such as `0.0.0.0`, which can be bound but not connected to.
     pub fn is_unspecified(&self) -> bool {
         self.ip().is_some_and(|ip| ip.is_unspecified())

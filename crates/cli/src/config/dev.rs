@@ -21,6 +21,8 @@ pub struct DevConfig {
     pub shards: u16,
     /// Listen address of the gateway; always loopback.
     pub listen: Address,
+    /// True if all connections use TLS, with certificates that the cluster creates.
+    pub tls: bool,
     pub project: ProjectId,
     /// Log filter in `tracing` syntax.
     pub log: String,
@@ -50,7 +52,8 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
     Ok(DevConfig {
         hosts: value("hosts", &flags.hosts, hosts)?,
         shards: value("shards", &flags.shards, parse::shards)?,
-        listen: value("listen", &flags.listen, loopback)?,
+        listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
+        tls: flags.tls,
         project: value("project", &flags.project, parse::project)?,
         log: value("log", &flags.log, parse::log_filter)?,
         data,
@@ -68,6 +71,11 @@ fn value<T>(flag: &str, text: &str, parse: fn(&str) -> Result<T, parse::Rule>) -
 
 fn hosts(text: &str) -> Result<u16, parse::Rule> {
     text.parse().ok().filter(|hosts| [1, 3].contains(hosts)).ok_or_else(|| "1 or 3".to_owned())
+}
+
+fn localhost(text: &str) -> Result<Address, parse::Rule> {
+    let rule = "on localhost, 127.0.0.1 or [::1], the only names in the certificate of --tls";
+    Some(loopback(text)?).filter(Address::is_localhost).ok_or_else(|| rule.to_owned())
 }
 
 fn loopback(text: &str) -> Result<Address, parse::Rule> {

@@ -42,6 +42,10 @@ pub enum ConfigError {
     #[error("{field} is not set: {remedy}")]
     Missing { field: String, remedy: String },
 
+    /// A certificate, key or CA file that cannot be used.
+    #[error("{field} (--{flag}): {reason}")]
+    Tls { field: String, flag: &'static str, reason: String },
+
     /// Values that are valid individually but conflict with each other.
     #[error("{problem}: {remedy}")]
     Conflict { problem: String, remedy: String },

@@ -6,6 +6,10 @@
 //! - by the environment variable `CONCLAVE_SECTION_NAME`;
 //! - by the command-line flag that its `Spec` names.
 
+mod tls;
+
+pub use tls::*;
+
 /// A table of the configuration file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Section {
@@ -75,7 +79,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 28] = [
+pub static ALL: [&Spec; 38] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -85,6 +89,10 @@ pub static ALL: [&Spec; 28] = [
     &CLUSTER_ELECTION_MIN_MS,
     &CLUSTER_ELECTION_MAX_MS,
     &CLUSTER_VERSION_INTERVAL_S,
+    &CLUSTER_NODE_TLS_CERT,
+    &CLUSTER_NODE_TLS_KEY,
+    &CLUSTER_NODE_TLS_CA,
+    &CLUSTER_NODE_TLS_MODE,
     &HOST_LISTEN,
     &HOST_ADVERTISE,
     &HOST_DATA,
@@ -92,11 +100,17 @@ pub static ALL: [&Spec; 28] = [
     &HOST_ZONE,
     &HOST_COMPACT_AFTER_ENTRIES,
     &HOST_KEEP_LOG_ENTRIES,
+    &HOST_PROBE_LISTEN,
     &HOST_INSECURE,
     &HOST_LOG,
     &HOST_LOG_FORMAT,
     &GATEWAY_LISTEN,
     &GATEWAY_HOSTS,
+    &GATEWAY_TLS_CERT,
+    &GATEWAY_TLS_KEY,
+    &GATEWAY_TLS_CLIENT_CA,
+    &GATEWAY_TLS_ACCEPT_PLAIN,
+    &GATEWAY_PROBE_LISTEN,
     &GATEWAY_INSECURE,
     &GATEWAY_REFLECTION,
     &GATEWAY_PAGE,

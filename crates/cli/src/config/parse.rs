@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use conclave_cluster::ClusterToken;
 use conclave_telemetry::LogFormat;
+use conclave_tls::NodeTlsMode;
 use conclave_types::ProjectId;
 use conclave_types::limits::MAX_SHARDS;
 
@@ -109,6 +110,14 @@ fn entries(text: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, Rule
 
 pub fn folder(text: &str) -> Result<PathBuf, Rule> {
     if text.is_empty() { Err("the path of a folder".to_owned()) } else { Ok(PathBuf::from(text)) }
+}
+
+pub fn file(text: &str) -> Result<PathBuf, Rule> {
+    if text.is_empty() { Err("the path of a file".to_owned()) } else { Ok(PathBuf::from(text)) }
+}
+
+pub fn node_tls_mode(text: &str) -> Result<NodeTlsMode, Rule> {
+    text.parse().map_err(|_| "accept, prefer or require".to_owned())
 }
 
 pub fn zone(text: &str) -> Result<String, Rule> {

@@ -25,7 +25,9 @@ pub fn sample() -> String {
 
 fn title(section: Section) -> &'static str {
     match section {
-        Section::Cluster => "The same on every node of a cluster. Gateways read only the token.",
+        Section::Cluster => {
+            "The same on every node, except its certificate. Gateways read only the token and the TLS options."
+        }
         Section::Host => "One host: it holds replicas.",
         Section::Gateway => "One gateway: the stateless edge that clients connect to.",
     }

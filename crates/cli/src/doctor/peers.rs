@@ -8,8 +8,10 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use conclave_cluster::ClusterToken;
+use conclave_network::Network;
 use conclave_proto::internal::v1::peer_service_client::PeerServiceClient;
 use conclave_proto::internal::v1::{MuxMessage, PeerHello, PeerLane};
+use conclave_tls::is_tls_failure;
 use conclave_transport::PROTOCOL_VERSION;
 use futures::future::join_all;
 use futures::stream;
@@ -42,6 +44,8 @@ pub enum ProbeError {
     Unreachable(String),
     /// The program that listens at the address is not a Conclave host.
     NoHost,
+    /// The TLS handshake failed, or the host requires TLS. Contains the cause and its remedy.
+    Tls(String),
     /// The host has a different cluster token.
     Token,
     /// The host belongs to another cluster or speaks another protocol version. Contains the host's error message.
@@ -55,25 +59,24 @@ pub enum Need {
     AtLeastOneHost,
 }
 
-pub async fn probe_hosts(addresses: &[String], token: &ClusterToken) -> Vec<Peer> {
+pub async fn probe_hosts(network: &Network, addresses: &[String], token: &ClusterToken) -> Vec<Peer> {
     let greeted = addresses.iter().map(|address| async move {
-        let ahead_ms = greet(address, token).await;
+        let ahead_ms = greet(network, address, token).await;
         Peer { address: address.clone(), ahead_ms }
     });
     join_all(greeted).await
 }
 
 /// Performs the handshake and returns the milliseconds by which the host's clock is ahead of the local clock.
-pub async fn greet(address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
+pub async fn greet(network: &Network, address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
     let late = |_| ProbeError::Unreachable(format!("no answer in {ANSWER_WITHIN:?}"));
-    timeout(ANSWER_WITHIN, exchange(address, token)).await.map_err(late)?
+    timeout(ANSWER_WITHIN, exchange(network, address, token)).await.map_err(late)?
 }
 
-async fn exchange(address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
-    let unreachable =
-        |error: tonic::transport::Error| ProbeError::Unreachable(format!("{:#}", anyhow::Error::from(error)));
+async fn exchange(network: &Network, address: &str, token: &ClusterToken) -> Result<i64, ProbeError> {
+    let unreachable = |error: tonic::transport::Error| connection_failure(format!("{:#}", anyhow::Error::from(error)));
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(unreachable)?;
-    let channel = endpoint.connect().await.map_err(unreachable)?;
+    let channel = network.connect(&endpoint).await.map_err(unreachable)?;
     let asked = Instant::now();
     let greeting = MuxMessage { hello: Some(hello(token)?), ..MuxMessage::default() };
     let answers = PeerServiceClient::new(channel).mux(stream::iter([greeting])).await.map_err(silence)?;
@@ -104,8 +107,12 @@ fn silence(status: Status) -> ProbeError {
         Code::Unauthenticated => ProbeError::Token,
         Code::Unimplemented => ProbeError::NoHost,
         Code::FailedPrecondition | Code::InvalidArgument => ProbeError::Refused(status.message().to_owned()),
-        _ => ProbeError::Unreachable(status.message().to_owned()),
+        _ => connection_failure(status.message().to_owned()),
     }
+}
+
+fn connection_failure(reason: String) -> ProbeError {
+    if is_tls_failure(&reason) { ProbeError::Tls(reason) } else { ProbeError::Unreachable(reason) }
 }
 
 /// Returns one finding per host.
@@ -118,6 +125,11 @@ pub fn evaluate(peers: &[Peer], need: Need) -> Vec<Finding> {
             Err(ProbeError::NoHost) => {
                 let found = format!("{address} is no host, but a gateway or another program");
                 Finding::problem("host", found, "name the addresses that hosts advertise")
+            }
+            Err(ProbeError::Tls(reason)) => {
+                let remedy =
+                    "give every node a certificate of the same CA, and change node_tls_mode one step at a time";
+                Finding::problem("host", format!("{address}: {reason}"), remedy)
             }
             Err(ProbeError::Token) => {
                 let found = format!("{address} has another cluster token");
@@ -233,7 +245,7 @@ mod tests {
     #[tokio::test]
     async fn closed_port_is_reported_as_unreachable() {
         let token = "the token of the tests".parse().expect("a token");
-        let greeted = probe_hosts(&["127.0.0.1:1".to_owned()], &token).await;
+        let greeted = probe_hosts(&Network::System, &["127.0.0.1:1".to_owned()], &token).await;
         assert!(matches!(&greeted[0].ahead_ms, Err(ProbeError::Unreachable(_))), "{greeted:?}");
     }
 }

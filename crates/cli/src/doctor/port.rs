@@ -4,7 +4,9 @@ use std::io;
 
 use conclave_client::Client;
 use conclave_cluster::ClusterToken;
+use conclave_network::Network;
 use conclave_proto::v1::GetRoomRequest;
+use conclave_tls::TLS_REQUIRED;
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -34,20 +36,24 @@ pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port
     if is_ours.await { Port::Ours } else { Port::Foreign }
 }
 
-/// True if a Conclave host answers at the address, even a host of another cluster.
+/// True if a Conclave host answers at the address, even a host of another cluster. Asks in plain text, because a
+/// host's certificate need not name its listen address. A host that requires TLS is recognized by its refusal.
 pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
-    matches!(greet(&reachable(listen), token).await, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_)))
+    let answer = greet(&Network::System, &reachable(listen), token).await;
+    matches!(answer, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_) | ProbeError::Tls(_)))
 }
 
 /// True if a gateway answers at the address. Sends a request with an invalid token, and checks that the error carries a
-/// Conclave error reason.
+/// Conclave error reason, or is Conclave's refusal of plain text.
 pub async fn is_gateway(listen: &Address) -> bool {
     let asked = async {
         let client = Client::connect(&reachable(listen), "doctor").await?;
         client.get_room(GetRoomRequest { name: "rooms/doctor".to_owned(), ..GetRoomRequest::default() }).await
     };
     let answered = timeout(ANSWER_WITHIN, asked).await;
-    answered.is_ok_and(|answer| answer.is_err_and(|error| error.reason.is_some()))
+    answered.is_ok_and(|answer| {
+        answer.is_err_and(|error| error.reason.is_some() || error.message.starts_with(TLS_REQUIRED))
+    })
 }
 
 /// Returns an address to connect to, replacing a wildcard address with loopback.

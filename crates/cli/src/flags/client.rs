@@ -3,7 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anyhow::{Context, Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
+use conclave_client::Client;
+use conclave_network::Network;
+use conclave_tls::{ClientTls, FileKind, TlsError};
 use conclave_types::RoomName;
 use conclave_types::limits::{MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 
@@ -25,9 +29,49 @@ pub struct ClientFlags {
     /// Participant token
     #[arg(long, global = true, env = "CONCLAVE_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
+    /// CA certificates (PEM) to trust for an https:// address [default: the system's]
+    #[arg(long, global = true, value_name = "FILE", env = "CONCLAVE_TLS_CA")]
+    pub tls_ca: Option<PathBuf>,
+    /// Client certificate (PEM), for a gateway that requires one
+    #[arg(long, global = true, value_name = "FILE", env = "CONCLAVE_TLS_CERT")]
+    pub tls_cert: Option<PathBuf>,
+    /// Private key of --tls-cert (PEM)
+    #[arg(long, global = true, value_name = "FILE", env = "CONCLAVE_TLS_KEY")]
+    pub tls_key: Option<PathBuf>,
     /// Output format
     #[arg(long, global = true, value_enum, default_value_t = Output::Table)]
     pub output: Output,
+}
+
+impl ClientFlags {
+    /// Connects to the gateway.
+    pub async fn connect(&self) -> Result<Client> {
+        let token = self.token.as_deref().context("no token: give --token or set CONCLAVE_TOKEN")?;
+        Ok(Client::connect_over(&self.network()?, &self.address, token).await?.with_request_ids())
+    }
+
+    /// Returns the network for the address. The scheme decides whether TLS is used. An address without a scheme uses
+    /// TLS if any TLS file is given.
+    pub fn network(&self) -> Result<Network> {
+        let uses_tls = match self.address.split_once("://") {
+            Some((scheme, _)) => scheme.eq_ignore_ascii_case("https"),
+            None => self.tls_ca.is_some() || self.tls_cert.is_some() || self.tls_key.is_some(),
+        };
+        if !uses_tls {
+            return Ok(Network::System);
+        }
+        let cert_and_key = match (self.tls_cert.as_deref(), self.tls_key.as_deref()) {
+            (Some(cert), Some(key)) => Some((cert, key)),
+            (None, None) => None,
+            _ => bail!("a client certificate needs both --tls-cert and --tls-key: give both, or neither"),
+        };
+        match ClientTls::from_files(self.tls_ca.as_deref(), cert_and_key) {
+            Ok(tls) => Ok(tls.network()),
+            Err(error @ TlsError::File { kind: FileKind::Certificate, .. }) => bail!("--tls-cert: {error}"),
+            Err(error @ TlsError::File { kind: FileKind::Key, .. }) => bail!("--tls-key: {error}"),
+            Err(error) => bail!("--tls-ca: {error}"),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

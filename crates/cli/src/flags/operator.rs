@@ -1,14 +1,14 @@
 //! Flags of the operator commands, which call hosts directly and authenticate with the cluster token.
 
-use std::time::Duration;
+use std::path::PathBuf;
 
-use clap::{Args, Subcommand};
-use conclave_auth::Role;
-use conclave_cluster::ClusterToken;
-use conclave_types::{ParticipantName, ProjectId, RoomName};
+use clap::Args;
+use conclave_cluster::{ClusterToken, MetaClient};
+use conclave_tls::NodeTlsMode;
+use conclave_types::{ProjectId, RoomName};
 
-use super::{Output, duration};
-use crate::config::{Address, ConfigError, parse_hosts, read_token_file};
+use super::Output;
+use crate::config::{Address, ConfigError, NodeTlsConfig, network_to_hosts, parse_hosts, read_token_file};
 
 /// Host addresses and credentials for operator commands.
 #[derive(Debug, Clone, Args)]
@@ -22,11 +22,30 @@ pub struct OperatorFlags {
     /// File that contains the cluster token
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_TOKEN_FILE", conflicts_with = "cluster_token")]
     cluster_token_file: Option<String>,
+    /// Certificate (PEM) to present to hosts that use TLS
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_CERT")]
+    node_tls_cert: Option<PathBuf>,
+    /// Private key of --node-tls-cert (PEM)
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_KEY")]
+    node_tls_key: Option<PathBuf>,
+    /// CA certificates (PEM) that sign the certificates of the hosts
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_CA")]
+    node_tls_ca: Option<PathBuf>,
+    /// Use of --node-tls-cert: accept dials hosts in plain text; prefer and require dial with TLS
+    #[arg(long, value_name = "MODE", env = "CONCLAVE_CLUSTER_NODE_TLS_MODE", default_value = "require")]
+    node_tls_mode: NodeTlsMode,
 }
 
 impl OperatorFlags {
     pub fn hosts(&self) -> Result<Vec<Address>, ConfigError> {
         parse_hosts(&self.hosts)
+    }
+
+    /// Returns a client that calls hosts with the cluster token, and with TLS if a certificate is given.
+    pub fn meta_client(&self) -> Result<MetaClient, ConfigError> {
+        let [cert, key, ca] = [&self.node_tls_cert, &self.node_tls_key, &self.node_tls_ca].map(Option::clone);
+        let tls = NodeTlsConfig::from_options(cert, key, ca, self.node_tls_mode)?;
+        Ok(MetaClient::over(network_to_hosts(tls.as_ref())?, self.token()?))
     }
 
     pub fn token(&self) -> Result<ClusterToken, ConfigError> {
@@ -41,37 +60,6 @@ impl OperatorFlags {
             }),
         }
     }
-}
-
-#[derive(Debug, Clone, Subcommand)]
-pub enum TokenCommand {
-    /// Create a participant token and print it
-    Create(CreateToken),
-}
-
-#[derive(Debug, Clone, Args)]
-pub struct CreateToken {
-    #[command(flatten)]
-    pub operator: OperatorFlags,
-    /// Name of the participant that the token identifies
-    #[arg(long)]
-    pub name: ParticipantName,
-    /// Project that the token gives access to
-    #[arg(long, default_value = "default")]
-    pub project: ProjectId,
-    /// Restrict the token to this room; defaults to all rooms of the project
-    #[arg(long)]
-    pub room: Option<RoomName>,
-    /// Role of the participant: user, agent or tool
-    #[arg(long, default_value_t)]
-    pub role: Role,
-    /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to all
-    /// scopes
-    #[arg(long = "scope")]
-    pub scopes: Vec<String>,
-    /// Lifetime of the token
-    #[arg(long, default_value = "24h", value_parser = duration::parse)]
-    pub expires: Duration,
 }
 
 #[derive(Debug, Clone, Args)]

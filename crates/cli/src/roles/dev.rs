@@ -5,6 +5,8 @@
 //! the host addresses and the cluster token, and saves them in the data folder. Later starts must reuse these values,
 //! because the cluster recognizes its hosts by them.
 
+mod certificates;
+
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -23,11 +25,12 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::host::RunningHost;
+use super::host::{Connections, RunningHost};
 use super::{bind, gateway, host, shutdown_signal, start_telemetry, store};
-use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings};
-use crate::verbs::operator::create_signed_token;
+use crate::config::{ClusterConfig, DevConfig, DevDataLocation, LogBounds, RaftTimings, network_to_hosts};
 use crate::verbs::print;
+use crate::verbs::token::create_signed_token;
+use certificates::Certificates;
 
 const PLAN: &str = "dev.json";
 /// Timeout for the first election and the creation of the cluster table.
@@ -58,9 +61,9 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let (folder, _removed_at_end) = folder(&config.data)?;
     let (plan, listeners) = plan(&folder, config.hosts).await?;
     let token: ClusterToken = plan.cluster_token.parse()?;
-    let edge = bind(&config.listen).await?;
-    let address = edge.local_addr()?;
-    let edges = listen_on_both_loopback_addresses(edge, address).await;
+    let certificates = config.tls.then(|| Certificates::open_or_create(&folder)).transpose()?;
+    let node_tls = certificates.as_ref().map(Certificates::node);
+    let (url, edges) = listen_for_clients(&config, certificates.as_ref()).await?;
 
     let cluster = ClusterConfig {
         token: token.clone(),
@@ -74,19 +77,21 @@ pub async fn run(config: DevConfig) -> Result<()> {
         let advertise = plan.hosts[index].clone();
         let origin = Origin::founder(plan.hosts.clone(), &advertise)?;
         let data = DataFolder::open(folder.join(format!("host-{index}")), &token, origin)?;
+        let connections = Connections::new(listener, node_tls.as_ref(), &advertise)?;
         let host =
-            host::start(&cluster, LogBounds::DEFAULT, String::new(), Vec::new(), advertise, data, listener).await?;
+            host::start(&cluster, LogBounds::DEFAULT, String::new(), Vec::new(), advertise, data, connections).await?;
         telemetry.export(named(format!("host-{index}")), host.host.figures());
         hosts.push(host);
     }
     let stop = CancellationToken::new();
-    let options = GatewayOptions { reflection: true, page: true, metrics: true, ..GatewayOptions::default() };
+    let network = network_to_hosts(node_tls.as_ref())?;
+    let options = GatewayOptions { reflection: true, page: true, metrics: true, network, ..GatewayOptions::default() };
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
-    let serving = tokio::spawn(gateway::serve(plan.hosts.clone(), token, options, edges, export, stop.clone()));
+    let serving = tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, export, stop.clone()));
 
-    let participant_token = create_dev_admin_token(&hosts[0].host, &config).await?;
-    let greeting = greeting(&folder, &plan, &format!("http://{address}"), &config, &participant_token);
+    let participant_token = create_dev_admin_token(&hosts[0].host, &token, &config).await?;
+    let greeting = greeting(&folder, &plan, &url, &config, &participant_token, certificates.as_ref());
     if let Err(error) = print::text(&greeting) {
         // The parent process may have closed stdout. The cluster is still useful to clients, so keep running.
         warn!(%error, "the greeting could not be printed");
@@ -101,6 +106,20 @@ pub async fn run(config: DevConfig) -> Result<()> {
     // replace the stopped leaders.
     futures::future::try_join_all(hosts.into_iter().map(RunningHost::stop)).await?;
     Ok(())
+}
+
+/// Binds the gateway's port. Returns the gateway's URL and its listeners.
+async fn listen_for_clients(
+    config: &DevConfig,
+    certificates: Option<&Certificates>,
+) -> Result<(String, gateway::Listeners)> {
+    let listener = bind(&config.listen).await?;
+    let address = listener.local_addr()?;
+    let listeners = listen_on_both_loopback_addresses(listener, address).await;
+    let tls = certificates.map(Certificates::gateway);
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let clients = gateway::incoming(listeners, tls.as_ref())?;
+    Ok((format!("{scheme}://{address}"), gateway::Listeners { clients, probes: None }))
 }
 
 /// Given a listener on 127.0.0.1, adds a listener on `::1` with the same port, and vice versa. Clients resolve
@@ -173,7 +192,7 @@ async fn plan(folder: &Path, hosts: u16) -> Result<(Plan, Vec<TcpListener>)> {
     Ok((plan, listeners))
 }
 
-async fn create_dev_admin_token(host: &Host, config: &DevConfig) -> Result<String> {
+async fn create_dev_admin_token(host: &Host, cluster_token: &ClusterToken, config: &DevConfig) -> Result<String> {
     let mut table = host.table();
     let born = tokio::time::timeout(BOOTSTRAP_TIMEOUT, table.wait_for(Option::is_some)).await;
     let table = born.context("the cluster was not born in time: look at the log with --log info")??.clone();
@@ -183,23 +202,30 @@ async fn create_dev_admin_token(host: &Host, config: &DevConfig) -> Result<Strin
         participant,
         role: Role::default(),
         rooms: AccessibleRooms::All,
-        rights: Rights::admin(),
+        rights: Rights::owner(),
         lifetime: TOKEN_LIFETIME,
     };
-    create_signed_token(&table, &config.project, &spec)
+    create_signed_token(&table, cluster_token, &config.project, &spec)
 }
 
 /// Builds the getting-started text. The text has a shell `export` line, which includes the host addresses and the
 /// cluster token. Operator commands such as `conclave status` need these two values: the commands call hosts directly,
 /// and hosts do not accept participant tokens.
-fn greeting(folder: &Path, plan: &Plan, address: &str, config: &DevConfig, token: &str) -> String {
+fn greeting(
+    folder: &Path,
+    plan: &Plan,
+    address: &str,
+    config: &DevConfig,
+    token: &str,
+    certificates: Option<&Certificates>,
+) -> String {
     format!(
         "Conclave: {hosts} hosts and a gateway, data in {data}
 
   address  {address}
   project  {project}
   token    {token}
-
+{ca}
 In a browser, in two windows: write in one, and see it in the other. Behind the # nothing is sent or logged.
 
   {address}/#room={PAGE_ROOM}&token={token}
@@ -207,7 +233,7 @@ In a browser, in two windows: write in one, and see it in the other. Behind the 
 In other terminals, each after the first line: watch a room, write into its log, and be there.
 `conclave status` shows the hosts.
 
-  export {path}CONCLAVE_GATEWAY_HOSTS={internal} CONCLAVE_CLUSTER_TOKEN={secret} CONCLAVE_ADDRESS={address} CONCLAVE_TOKEN={token}
+  export {path}{tls}CONCLAVE_GATEWAY_HOSTS={internal} CONCLAVE_CLUSTER_TOKEN={secret} CONCLAVE_ADDRESS={address} CONCLAVE_TOKEN={token}
   conclave rooms create my-room && conclave rooms watch my-room
   conclave room messaging post my-room --text 'hello, room'
   conclave room participants attach my-room
@@ -218,6 +244,10 @@ Ctrl-C ends the cluster; {end}
         data = if store::KEEPS_DATA { folder.display().to_string() } else { "memory".to_owned() },
         project = config.project,
         path = path_assignment_for_own_binary(),
+        ca = certificates.map_or(String::new(), |certificates| {
+            format!("  ca       {} (a browser warns until it trusts this CA)\n", certificates.ca().display())
+        }),
+        tls = certificates.map_or(String::new(), Certificates::shell_assignments),
         internal = plan.hosts.join(","),
         secret = plan.cluster_token,
         end = match config.data {

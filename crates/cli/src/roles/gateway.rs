@@ -3,20 +3,26 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use conclave_cluster::{ClusterToken, TableClient};
+use conclave_cluster::{ClusterToken, MetaClient, TableClient};
 use conclave_gateway::{Gateway, GatewayOptions};
 use conclave_network::Incoming;
 use conclave_telemetry::Source;
+use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
 
-use super::{bind, shutdown_signal, start_telemetry};
-use crate::config::{Address, GatewayConfig};
+use super::{bind, probes, shutdown_signal, start_telemetry};
+use crate::config::{Address, GatewayConfig, GatewayTlsConfig, network_to_hosts};
 use crate::system_clock::SystemClock;
 
 /// Runs a gateway until SIGTERM or SIGINT, then asks its sessions to reconnect and exits.
 pub async fn run(config: GatewayConfig) -> Result<()> {
     let (telemetry, identity) = start_telemetry("conclave-gateway", &config.log, config.log_format)?;
-    let listener = bind(&config.listen).await?;
+    let network = network_to_hosts(config.node_tls.as_ref())?;
+    let listeners = Listeners {
+        clients: incoming(vec![bind(&config.listen).await?], config.tls.as_ref())?,
+        probes: probes::bind(config.probe_listen.as_ref()).await?,
+    };
     let hosts = config.hosts.iter().map(Address::to_string).collect();
     let stop = CancellationToken::new();
     let options = GatewayOptions {
@@ -24,10 +30,11 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
         page: config.page,
         metrics: config.metrics,
         token_audience: config.token_audience,
+        network,
         ..GatewayOptions::default()
     };
     let export = |figures| telemetry.export(identity, figures);
-    let serving = serve(hosts, config.token, options, listener, export, stop.clone());
+    let serving = serve(hosts, config.token, options, listeners, export, stop.clone());
     let stopping = async {
         let told = shutdown_signal().await;
         stop.cancel();
@@ -38,22 +45,51 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
     told.and(served)
 }
 
+/// The ports of a gateway.
+pub(super) struct Listeners {
+    pub clients: Incoming,
+    pub probes: Option<TcpListener>,
+}
+
+/// Returns the clients' connections to `listeners`, with TLS if it is configured.
+pub(super) fn incoming(listeners: Vec<TcpListener>, tls: Option<&GatewayTlsConfig>) -> Result<Incoming> {
+    Ok(match tls {
+        Some(tls) => tls.load()?.incoming(listeners, tls.plain_text),
+        None => listeners.into(),
+    })
+}
+
 /// Runs a gateway until `stop` is cancelled. Also used by the `dev` role.
 pub(super) async fn serve(
     hosts: Vec<String>,
     token: ClusterToken,
     options: GatewayOptions,
-    incoming: impl Into<Incoming>,
+    listeners: Listeners,
     export: impl FnOnce(Arc<dyn Source>),
     stop: CancellationToken,
 ) -> Result<()> {
-    let table = TableClient::start(hosts, token);
+    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
+    let serves_metrics = options.metrics;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed)?;
     let options = GatewayOptions { seed: u64::from_le_bytes(seed), ..options };
-    let gateway = Gateway::new(options, table.table(), table.leaders(), Arc::new(SystemClock::new()));
+    let gateway =
+        Gateway::new(options, table.meta_client(), table.table(), table.leaders(), Arc::new(SystemClock::new()));
     export(gateway.figures());
-    gateway.serve(incoming, stop).await;
+    let probes = listeners.probes.map(|listener| {
+        let pages = if serves_metrics { probes::metrics_page(gateway.figures()) } else { Routes::default() };
+        probes::spawn(listener, pages, table.table(), Option::is_some)
+    });
+    // The probe port closes together with the clients' port, so that a stopping gateway does not look ready.
+    let close_probes = async {
+        stop.cancelled().await;
+        drop(probes);
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = gateway.serve(listeners.clients, stop.clone()) => {}
+        () = close_probes => {}
+    }
     table.shutdown().await;
     Ok(())
 }

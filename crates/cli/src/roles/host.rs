@@ -8,14 +8,14 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use conclave_cluster::{ClusterOptions, ClusterToken, DataFolder, FoundingOptions, Origin};
 use conclave_host::{Blocking, Host, HostOptions, HostResources};
-use conclave_network::Network;
+use conclave_network::{Incoming, Network};
 use conclave_raft::RaftOptions;
 use conclave_telemetry::instruments::HostInstruments;
 use tokio::net::TcpListener;
 use tracing::info;
 
-use super::{bind, shutdown_signal, start_telemetry, store};
-use crate::config::{Address, Bootstrap, ClusterConfig, HostConfig, LogBounds};
+use super::{bind, probes, shutdown_signal, start_telemetry, store};
+use crate::config::{Address, Bootstrap, ClusterConfig, HostConfig, LogBounds, NodeTlsConfig};
 use crate::log_thread::LogThread;
 use crate::system_clock::SystemClock;
 
@@ -33,19 +33,25 @@ pub async fn run(config: HostConfig) -> Result<()> {
         Some(advertise) => advertise.to_string(),
         None => listener.local_addr()?.to_string(),
     };
+    let connections = Connections::new(listener, config.node_tls.as_ref(), &advertise)?;
+    let probe_listener = probes::bind(config.probe_listen.as_ref()).await?;
     let folder = open_data_folder(&config.data, &config.cluster.token, &config.bootstrap, &advertise)?;
     let join = match &config.bootstrap {
         Bootstrap::Join { through } => through.iter().map(Address::to_string).collect(),
         Bootstrap::Found { .. } | Bootstrap::Known => Vec::new(),
     };
     let running = tokio::select! {
-        running = start(&config.cluster, config.log_bounds, config.zone, join, advertise, folder, listener) => running?,
+        running = start(&config.cluster, config.log_bounds, config.zone, join, advertise, folder, connections) => running?,
         stop = &mut told => {
             info!("stopping: it has not served yet");
             return stop;
         }
     };
     telemetry.export(identity, running.host.figures());
+    let _probes = probe_listener.map(|listener| {
+        let pages = running.host.add_readiness_endpoint(probes::metrics_page(running.host.figures()));
+        probes::spawn(listener, pages, running.host.unready_reason(), Option::is_none)
+    });
     let mut failure = running.host.failure();
     let failed = tokio::select! {
         stop = &mut told => { stop?; None }
@@ -91,6 +97,21 @@ impl RunningHost {
     }
 }
 
+/// The connections that a host accepts, and the network through which it dials other hosts.
+pub(super) struct Connections {
+    incoming: Incoming,
+    network: Network,
+}
+
+impl Connections {
+    /// Uses TLS if it is configured. Fails if the certificate is not valid for the `advertised` address.
+    pub fn new(listener: TcpListener, tls: Option<&NodeTlsConfig>, advertised: &str) -> Result<Connections> {
+        let Some(tls) = tls else { return Ok(Connections { incoming: listener.into(), network: Network::System }) };
+        let tls = tls.load_for_host(advertised)?;
+        Ok(Connections { incoming: tls.incoming(listener), network: tls.network() })
+    }
+}
+
 /// Starts one host. `conclave dev` calls this function once for each of its hosts.
 pub(super) async fn start(
     cluster: &ClusterConfig,
@@ -99,7 +120,7 @@ pub(super) async fn start(
     join: Vec<String>,
     advertise: String,
     folder: DataFolder,
-    listener: TcpListener,
+    connections: Connections,
 ) -> Result<RunningHost> {
     store::wait_until_unlocked(&folder).await?;
     let engine = store::open(&folder)?;
@@ -114,7 +135,7 @@ pub(super) async fn start(
                 ..FoundingOptions::default()
             },
             join,
-            network: Network::System,
+            network: connections.network,
         },
         raft: RaftOptions {
             heartbeat_interval: cluster.timings.heartbeat,
@@ -132,7 +153,7 @@ pub(super) async fn start(
         folder,
         engine: Arc::new(engine),
         clock: Arc::new(SystemClock::new()),
-        incoming: listener.into(),
+        incoming: connections.incoming,
         blocking: Blocking::Threads,
     };
     let mut log_thread = LogThread::new(instruments);

@@ -2,7 +2,7 @@
 //! output also shows which replicas have stopped, and why.
 
 use anyhow::Result;
-use conclave_cluster::{ClusterTable, MetaClient};
+use conclave_cluster::ClusterTable;
 use conclave_proto::internal::v1::{GetHostStatusResponse, ShardStatus};
 use conclave_types::{ReplicaId, ShardId};
 use futures::future::join_all;
@@ -28,7 +28,7 @@ struct HostReport {
 pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     let client = table_client(&arguments.operator)?;
     let table = table(&client).await?;
-    let hosts = MetaClient::new(arguments.operator.token()?);
+    let hosts = client.meta_client();
     let asked = join_all(table.nodes.values().map(|node| async {
         let status = hosts.host_status(&node.address).await.map_err(|error| error.to_string());
         HostReport { address: node.address.clone(), status }

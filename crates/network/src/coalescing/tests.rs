@@ -101,3 +101,19 @@ async fn task_that_only_waits_to_read_still_writes_everything_to_a_slow_peer() {
     send(&mut far, &[9]).await;
     assert_eq!(waiting.await.unwrap(), 9);
 }
+
+#[tokio::test(start_paused = true)]
+async fn task_that_only_waits_to_read_also_flushes_a_connection_that_buffers_like_tls() {
+    let (near, mut far) = duplex(16);
+    let waiting = tokio::spawn(async move {
+        let mut connection = Coalescing::new(tokio::io::BufWriter::new(near));
+        send(&mut connection, HTTP2_START).await;
+        send(&mut connection, &[7; 1_000]).await;
+        connection.read_u8().await.unwrap()
+    });
+    let mut received = [0; HTTP2_START.len() + 1_000];
+    let read = tokio::time::timeout(std::time::Duration::from_secs(1), far.read_exact(&mut received)).await;
+    read.expect("all bytes arrive").unwrap();
+    send(&mut far, &[9]).await;
+    assert_eq!(waiting.await.unwrap(), 9);
+}

@@ -1,0 +1,33 @@
+//! Flags of `conclave dev`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+#[derive(Debug, Clone, Args)]
+pub struct DevFlags {
+    /// Number of hosts: 1 or 3
+    #[arg(long, default_value = "3")]
+    pub hosts: String,
+    /// The data folder [default: conclave-data]
+    #[arg(long, value_name = "DIR")]
+    pub data: Option<PathBuf>,
+    /// Keep data in a temporary folder that is removed on exit
+    #[arg(long)]
+    pub ephemeral: bool,
+    /// Number of shards of a new cluster: a power of two up to 4096
+    #[arg(long, default_value = "16")]
+    pub shards: String,
+    /// Loopback address for the gateway to listen on; port 0 lets the system choose
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:7080")]
+    pub listen: String,
+    /// Use TLS on all connections, with a CA and certificates that are created in the data folder
+    #[arg(long)]
+    pub tls: bool,
+    /// Name of the project (tenant) that a new cluster starts with
+    #[arg(long, default_value = "default")]
+    pub project: String,
+    /// Log level or filter. The default hides the warnings that Raft logs at startup until all hosts are up
+    #[arg(long, default_value = "warn,openraft=error")]
+    pub log: String,
+}

@@ -1,0 +1,196 @@
+//! Flags of `conclave host` and `conclave gateway`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::config::options::{self, Spec};
+
+/// Flags shared by `host` and `gateway`.
+#[derive(Debug, Clone, Default, Args)]
+pub struct HostAndGatewayFlags {
+    /// Configuration file (TOML)
+    #[arg(long, value_name = "FILE", env = "CONCLAVE_CONFIG")]
+    pub config: Option<PathBuf>,
+    /// Secret that the nodes of the cluster share
+    #[arg(long, value_name = "SECRET")]
+    pub cluster_token: Option<String>,
+    /// File that contains the cluster token
+    #[arg(long, value_name = "FILE")]
+    pub cluster_token_file: Option<String>,
+    /// This node's certificate (PEM), for mutual TLS between nodes
+    #[arg(long, value_name = "FILE")]
+    pub node_tls_cert: Option<String>,
+    /// Private key of --node-tls-cert (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub node_tls_key: Option<String>,
+    /// CA certificates (PEM) that sign the certificates of all nodes
+    #[arg(long, value_name = "FILE")]
+    pub node_tls_ca: Option<String>,
+    /// Use of TLS between nodes: accept (serve TLS and plain text, dial plain text), prefer (serve both, dial TLS) or
+    /// require (only TLS; the default)
+    #[arg(long, value_name = "MODE")]
+    pub node_tls_mode: Option<String>,
+    /// Allow listening on a non-loopback address without TLS
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub insecure: Option<String>,
+    /// Address to listen on
+    #[arg(long, value_name = "HOST:PORT")]
+    pub listen: Option<String>,
+    /// Address of a second, plain-text port with only health checks and metrics
+    #[arg(long, value_name = "HOST:PORT")]
+    pub probe_listen: Option<String>,
+    /// Log level or filter
+    #[arg(long)]
+    pub log: Option<String>,
+    /// Log format: text or json
+    #[arg(long, value_name = "FORMAT")]
+    pub log_format: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct HostFlags {
+    #[command(flatten)]
+    pub common: HostAndGatewayFlags,
+    /// Address advertised to other nodes
+    #[arg(long, value_name = "HOST:PORT")]
+    pub advertise: Option<String>,
+    /// The data folder
+    #[arg(long, value_name = "DIR")]
+    pub data: Option<String>,
+    /// Comma-separated initial hosts of a new cluster, including this host
+    #[arg(long, value_name = "HOST:PORT,…")]
+    pub initial_hosts: Option<String>,
+    /// Hosts of the cluster to join, separated by commas
+    #[arg(long, value_name = "HOST:PORT,…")]
+    pub join: Option<String>,
+    /// Number of shards of a new cluster: a power of two up to 4096
+    #[arg(long)]
+    pub shards: Option<String>,
+    /// First project of a new cluster
+    #[arg(long)]
+    pub project: Option<String>,
+    /// Failure zone that this host is in; the cluster spreads replicas across zones
+    #[arg(long)]
+    pub zone: Option<String>,
+    /// Number of entries after which a shard's Raft log is compacted
+    #[arg(long, value_name = "ENTRIES")]
+    pub compact_after_entries: Option<String>,
+    /// Number of Raft log entries to keep after compaction
+    #[arg(long, value_name = "ENTRIES")]
+    pub keep_log_entries: Option<String>,
+    /// Interval between Raft heartbeats
+    #[arg(long, value_name = "MS")]
+    pub heartbeat_ms: Option<String>,
+    /// Minimum Raft election timeout
+    #[arg(long, value_name = "MS")]
+    pub election_min_ms: Option<String>,
+    /// Maximum Raft election timeout
+    #[arg(long, value_name = "MS")]
+    pub election_max_ms: Option<String>,
+    /// Interval at which a version of a document is saved automatically while the document is being edited; 0 to
+    /// disable
+    #[arg(long, value_name = "SECONDS")]
+    pub version_interval_s: Option<String>,
+}
+
+#[derive(Debug, Clone, Default, Args)]
+pub struct GatewayFlags {
+    #[command(flatten)]
+    pub common: HostAndGatewayFlags,
+    /// Internal addresses of hosts, separated by commas
+    #[arg(long, value_name = "HOST:PORT,…")]
+    pub hosts: Option<String>,
+    /// Certificate (PEM) with which the gateway serves clients over TLS
+    #[arg(long, value_name = "FILE")]
+    pub tls_cert: Option<String>,
+    /// Private key of --tls-cert (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub tls_key: Option<String>,
+    /// Require TLS clients to present a certificate that is signed by one of these CA certificates (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub tls_client_ca: Option<String>,
+    /// Also serve plain text on the TLS port, while clients move to TLS
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub tls_accept_plain: Option<String>,
+    /// Serve gRPC reflection
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub reflection: Option<String>,
+    /// Serve a web page at / that opens a room in the browser
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub page: Option<String>,
+    /// Serve Prometheus metrics
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub metrics: Option<String>,
+    /// Name of this cluster in the `aud` claim of tokens; the gateway rejects a token whose `aud` claim lists other
+    /// names but not this name
+    #[arg(long, value_name = "NAME")]
+    pub token_audience: Option<String>,
+}
+
+/// A configuration option, paired with the value that the command line gives for the option, if any.
+type Pair<'a> = (&'static Spec, &'a Option<String>);
+
+impl HostFlags {
+    /// The options that were given by flag.
+    pub(crate) fn given(&self) -> Vec<(&'static Spec, String)> {
+        present([
+            (&options::CLUSTER_TOKEN, &self.common.cluster_token),
+            (&options::CLUSTER_TOKEN_FILE, &self.common.cluster_token_file),
+            (&options::CLUSTER_INITIAL_HOSTS, &self.initial_hosts),
+            (&options::CLUSTER_SHARDS, &self.shards),
+            (&options::CLUSTER_PROJECT, &self.project),
+            (&options::CLUSTER_HEARTBEAT_MS, &self.heartbeat_ms),
+            (&options::CLUSTER_ELECTION_MIN_MS, &self.election_min_ms),
+            (&options::CLUSTER_ELECTION_MAX_MS, &self.election_max_ms),
+            (&options::CLUSTER_VERSION_INTERVAL_S, &self.version_interval_s),
+            (&options::CLUSTER_NODE_TLS_CERT, &self.common.node_tls_cert),
+            (&options::CLUSTER_NODE_TLS_KEY, &self.common.node_tls_key),
+            (&options::CLUSTER_NODE_TLS_CA, &self.common.node_tls_ca),
+            (&options::CLUSTER_NODE_TLS_MODE, &self.common.node_tls_mode),
+            (&options::HOST_PROBE_LISTEN, &self.common.probe_listen),
+            (&options::HOST_LISTEN, &self.common.listen),
+            (&options::HOST_ADVERTISE, &self.advertise),
+            (&options::HOST_DATA, &self.data),
+            (&options::HOST_JOIN, &self.join),
+            (&options::HOST_ZONE, &self.zone),
+            (&options::HOST_COMPACT_AFTER_ENTRIES, &self.compact_after_entries),
+            (&options::HOST_KEEP_LOG_ENTRIES, &self.keep_log_entries),
+            (&options::HOST_INSECURE, &self.common.insecure),
+            (&options::HOST_LOG, &self.common.log),
+            (&options::HOST_LOG_FORMAT, &self.common.log_format),
+        ])
+    }
+}
+
+impl GatewayFlags {
+    /// Returns the configuration options that were set on the command line, with their values.
+    pub(crate) fn given(&self) -> Vec<(&'static Spec, String)> {
+        present([
+            (&options::CLUSTER_TOKEN, &self.common.cluster_token),
+            (&options::CLUSTER_TOKEN_FILE, &self.common.cluster_token_file),
+            (&options::CLUSTER_NODE_TLS_CERT, &self.common.node_tls_cert),
+            (&options::CLUSTER_NODE_TLS_KEY, &self.common.node_tls_key),
+            (&options::CLUSTER_NODE_TLS_CA, &self.common.node_tls_ca),
+            (&options::CLUSTER_NODE_TLS_MODE, &self.common.node_tls_mode),
+            (&options::GATEWAY_PROBE_LISTEN, &self.common.probe_listen),
+            (&options::GATEWAY_TLS_CERT, &self.tls_cert),
+            (&options::GATEWAY_TLS_KEY, &self.tls_key),
+            (&options::GATEWAY_TLS_CLIENT_CA, &self.tls_client_ca),
+            (&options::GATEWAY_TLS_ACCEPT_PLAIN, &self.tls_accept_plain),
+            (&options::GATEWAY_LISTEN, &self.common.listen),
+            (&options::GATEWAY_HOSTS, &self.hosts),
+            (&options::GATEWAY_INSECURE, &self.common.insecure),
+            (&options::GATEWAY_REFLECTION, &self.reflection),
+            (&options::GATEWAY_PAGE, &self.page),
+            (&options::GATEWAY_METRICS, &self.metrics),
+            (&options::GATEWAY_TOKEN_AUDIENCE, &self.token_audience),
+            (&options::GATEWAY_LOG, &self.common.log),
+            (&options::GATEWAY_LOG_FORMAT, &self.common.log_format),
+        ])
+    }
+}
+
+fn present<const N: usize>(pairs: [Pair<'_>; N]) -> Vec<(&'static Spec, String)> {
+    pairs.into_iter().filter_map(|(spec, text)| Some((spec, text.clone()?))).collect()
+}

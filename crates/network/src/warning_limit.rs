@@ -1,0 +1,39 @@
+//! Limits how often a recurring failure is logged as a warning.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Minimum time between two warnings. A refused node tries again several times a second.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub struct WarningLimit {
+    last_warning: Mutex<Option<Instant>>,
+}
+
+impl WarningLimit {
+    /// True if the caller may log a warning now. Counts that warning.
+    pub fn allows_warning(&self) -> bool {
+        let mut last_warning = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_allowed = last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
+        if is_allowed {
+            *last_warning = Some(Instant::now());
+        }
+        is_allowed
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn second_warning_is_allowed_only_after_the_interval() {
+        let limit = WarningLimit::default();
+        assert_eq!([limit.allows_warning(), limit.allows_warning()], [true, false]);
+        tokio::time::advance(WARNING_INTERVAL).await;
+        assert_eq!([limit.allows_warning(), limit.allows_warning()], [true, false]);
+    }
+}

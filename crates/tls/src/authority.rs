@@ -1,0 +1,84 @@
+//! A certificate authority (CA) for development clusters and tests. Its private key exists only in memory.
+
+use std::fmt;
+
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair,
+    KeyUsagePurpose, date_time_ymd,
+};
+
+use crate::TlsError;
+
+pub struct Authority {
+    issuer: CertifiedIssuer<'static, KeyPair>,
+}
+
+/// A certificate for server and client usage, and its private key.
+#[derive(Clone)]
+pub struct Issued {
+    pub certificate_pem: String,
+    pub key_pem: String,
+}
+
+impl Authority {
+    /// Creates a CA with a new key. `name` becomes the common name of the CA's certificate.
+    pub fn new(name: &str) -> Result<Authority, TlsError> {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        let key = KeyPair::generate().map_err(not_created)?;
+        Ok(Authority { issuer: CertifiedIssuer::self_signed(params, key).map_err(not_created)? })
+    }
+
+    pub fn certificate_pem(&self) -> String {
+        self.issuer.pem()
+    }
+
+    /// Issues a certificate that is valid for `names`, which are DNS names or IP addresses.
+    pub fn issue(&self, names: &[&str]) -> Result<Issued, TlsError> {
+        self.sign(params_for(names)?)
+    }
+
+    /// Like [`Authority::issue`], but the certificate expired in the year 2000.
+    pub fn issue_expired(&self, names: &[&str]) -> Result<Issued, TlsError> {
+        let mut params = params_for(names)?;
+        params.not_after = date_time_ymd(2000, 1, 1);
+        self.sign(params)
+    }
+
+    fn sign(&self, params: CertificateParams) -> Result<Issued, TlsError> {
+        let key = KeyPair::generate().map_err(not_created)?;
+        let certificate = params.signed_by(&key, &self.issuer).map_err(not_created)?;
+        Ok(Issued { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
+    }
+}
+
+fn params_for(names: &[&str]) -> Result<CertificateParams, TlsError> {
+    let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
+    let mut params = CertificateParams::new(names).map_err(not_created)?;
+    // OpenSSL takes a certificate for self-signed if its subject equals its issuer, so the subject gets a second part.
+    params.distinguished_name.push(DnType::CommonName, "Conclave");
+    params.distinguished_name.push(DnType::OrganizationalUnitName, "development");
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    // Python's default verification requires this extension.
+    params.use_authority_key_identifier_extension = true;
+    Ok(params)
+}
+
+fn not_created(error: rcgen::Error) -> TlsError {
+    TlsError::Create(error.to_string())
+}
+
+impl fmt::Debug for Authority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authority").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Issued {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Issued").field("certificate_pem", &self.certificate_pem).finish_non_exhaustive()
+    }
+}

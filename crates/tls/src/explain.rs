@@ -1,0 +1,66 @@
+//! Turns a dialer's failed handshake into a message with cause and remedy.
+
+use std::io;
+
+use rustls::{AlertDescription, CertificateError, Error};
+
+use crate::{Port, TLS_REQUIRED};
+
+const HANDSHAKE_FAILED: &str = "the TLS handshake failed";
+
+/// True if the error message of a call reports a failed handshake, or plain text on a TLS port. gRPC passes on only the
+/// text of a connection's error, not its type.
+pub fn is_tls_failure(message: &str) -> bool {
+    message.contains(HANDSHAKE_FAILED) || message.contains(TLS_REQUIRED)
+}
+
+/// Returns the TLS error that caused `error`, or `None` if the connection itself failed.
+pub(crate) fn tls_error_in(error: &io::Error) -> Option<&Error> {
+    error.get_ref()?.downcast_ref()
+}
+
+pub(crate) fn explain_failed_handshake(error: &io::Error, port: Port) -> io::Error {
+    let (flags, use_plain_text) = match port {
+        Port::Client => ("--tls", "use an address that starts with http://"),
+        Port::Node => ("--node-tls", "give --node-tls-mode accept until every host has a certificate"),
+    };
+    let explanation = match tls_error_in(error) {
+        Some(Error::InvalidCertificate(problem)) => explain_server_certificate(problem, flags),
+        Some(Error::AlertReceived(alert)) => explain_alert(*alert, flags),
+        Some(Error::InvalidMessage(_)) => format!("the server does not use TLS on this port: {use_plain_text}"),
+        Some(other) => other.to_string(),
+        None => format!("the server closed the connection ({error}); if it does not use TLS, {use_plain_text}"),
+    };
+    io::Error::new(error.kind(), format!("{HANDSHAKE_FAILED}: {explanation}"))
+}
+
+fn explain_server_certificate(problem: &CertificateError, flags: &str) -> String {
+    match problem {
+        // The signature is bad if the trusted CA has the same name as the server's CA, but another key.
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            format!("the server's certificate is signed by an unknown CA: give that CA's certificate with {flags}-ca")
+        }
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+            "the server's certificate has expired: renew the certificate, or correct this machine's clock".to_owned()
+        }
+        CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
+            format!("{problem}: connect by a name in the server's certificate, or issue one for this name")
+        }
+        _ => format!("the server's certificate is invalid ({problem}): issue a new server certificate from a CA"),
+    }
+}
+
+fn explain_alert(alert: AlertDescription, flags: &str) -> String {
+    let cause = match alert {
+        AlertDescription::CertificateRequired => "the server requires a client certificate",
+        AlertDescription::CertificateExpired => "the client certificate has expired or is not valid yet",
+        AlertDescription::UnknownCA | AlertDescription::DecryptError => {
+            "the client certificate is signed by a CA that the server does not trust"
+        }
+        AlertDescription::BadCertificate
+        | AlertDescription::UnsupportedCertificate
+        | AlertDescription::CertificateUnknown => "the server does not accept the client certificate",
+        _ => return format!("the server sent the alert {alert:?}: look at the server's log"),
+    };
+    format!("{cause}: give a valid certificate with {flags}-cert and {flags}-key")
+}

@@ -1,0 +1,93 @@
+//! Settings for mutual TLS on the hosts' internal port.
+
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use conclave_network::{Incoming, Network};
+use tokio::net::TcpListener;
+
+use crate::credentials::{Files, Requirements, Trust};
+use crate::reload::Reloading;
+use crate::{PlainText, Port, TlsError, accept, dial};
+
+/// A node's certificate chain and key, and the CA certificates that sign the certificates of all nodes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeFiles {
+    pub cert: PathBuf,
+    pub key: PathBuf,
+    pub ca: PathBuf,
+}
+
+/// A step of the move from plain text to TLS. Nodes in adjacent steps can talk to each other, so a cluster takes each
+/// step by a rolling restart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum NodeTlsMode {
+    /// Serves TLS and plain text, and dials in plain text.
+    Accept,
+    /// Serves TLS and plain text, and dials with TLS.
+    Prefer,
+    /// Serves and dials only TLS.
+    Require,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("must be accept, prefer or require")]
+pub struct UnknownMode;
+
+impl FromStr for NodeTlsMode {
+    type Err = UnknownMode;
+
+    fn from_str(text: &str) -> Result<NodeTlsMode, UnknownMode> {
+        match text {
+            "accept" => Ok(NodeTlsMode::Accept),
+            "prefer" => Ok(NodeTlsMode::Prefer),
+            "require" => Ok(NodeTlsMode::Require),
+            _ => Err(UnknownMode),
+        }
+    }
+}
+
+#[derive(Debug, Clone)]
+pub struct NodeTls {
+    credentials: Arc<Reloading>,
+    mode: NodeTlsMode,
+}
+
+impl NodeTls {
+    /// Loads the files of a host, whose certificate must be valid for its `advertised` address (`host:port`).
+    pub fn for_host(files: &NodeFiles, mode: NodeTlsMode, advertised: &str) -> Result<NodeTls, TlsError> {
+        NodeTls::load(files, mode, Requirements::Host { address: advertised.to_owned() })
+    }
+
+    /// Loads the files of a gateway or an operator. Both only dial hosts, so any client certificate of the CA will do.
+    pub fn for_caller(files: &NodeFiles, mode: NodeTlsMode) -> Result<NodeTls, TlsError> {
+        NodeTls::load(files, mode, Requirements::Client)
+    }
+
+    /// Returns the network through which this node dials hosts.
+    pub fn network(&self) -> Network {
+        match self.mode {
+            NodeTlsMode::Accept => Network::System,
+            NodeTlsMode::Prefer | NodeTlsMode::Require => dial::network(self.credentials.clone(), Port::Node),
+        }
+    }
+
+    /// Returns the connections of a host's internal listener, each after its handshake.
+    pub fn incoming(&self, listener: TcpListener) -> Incoming {
+        let plain_text = match self.mode {
+            NodeTlsMode::Accept | NodeTlsMode::Prefer => PlainText::Accept,
+            NodeTlsMode::Require => PlainText::Refuse,
+        };
+        accept::incoming(vec![listener], self.credentials.clone(), Port::Node, plain_text)
+    }
+
+    fn load(files: &NodeFiles, mode: NodeTlsMode, requirements: Requirements) -> Result<NodeTls, TlsError> {
+        let files = Files {
+            trust: Trust::File(files.ca.clone()),
+            cert_and_key: Some((files.cert.clone(), files.key.clone())),
+            requirements,
+        };
+        Ok(NodeTls { credentials: Reloading::start(files)?, mode })
+    }
+}

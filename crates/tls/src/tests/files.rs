@@ -1,0 +1,72 @@
+//! Tests of loading and reloading files.
+
+use super::*;
+use crate::credentials::{Files, Requirements, Trust};
+use crate::reload::Watcher;
+
+fn load_host(files: &NodeFiles, advertised: &str) -> Result<(), (FileKind, FileProblem)> {
+    match NodeTls::for_host(files, NodeTlsMode::Require, advertised) {
+        Ok(_) => Ok(()),
+        Err(TlsError::File { kind, problem, .. }) => Err((kind, problem)),
+        Err(other) => panic!("{other}"),
+    }
+}
+
+#[test]
+fn unusable_certificate_or_key_is_refused_with_the_file_and_the_cause() {
+    let ca = TestCa::new("ours");
+    let Issued { certificate_pem: cert, key_pem: key } = ca.authority.issue(&["host"]).unwrap();
+    let other = ca.authority.issue(&["other"]).unwrap();
+    let expired = ca.authority.issue_expired(&["host"]).unwrap();
+    let encrypted = key.replace("PRIVATE KEY", "ENCRYPTED PRIVATE KEY");
+    let mismatch = FileProblem::KeyMismatch { certificate: ca.issue("host").cert };
+    let wrong_name = FileProblem::WrongName { name: "host".to_owned() };
+    let rows: [(&str, &str, _, _); 7] = [
+        ("", &key, FileKind::Certificate, FileProblem::NoCertificate),
+        (&cert[..100], &key, FileKind::Certificate, FileProblem::NotPem),
+        (&expired.certificate_pem, &expired.key_pem, FileKind::Certificate, FileProblem::Expired),
+        (&other.certificate_pem, &other.key_pem, FileKind::Certificate, wrong_name),
+        (&cert, &cert, FileKind::Key, FileProblem::NoKey),
+        (&cert, &encrypted, FileKind::Key, FileProblem::EncryptedKey),
+        (&cert, &other.key_pem, FileKind::Key, mismatch),
+    ];
+    for (cert, key, kind, problem) in rows {
+        let files = ca.save("host", &Issued { certificate_pem: cert.to_owned(), key_pem: key.to_owned() });
+        assert_eq!(load_host(&files, "host:7100"), Err((kind, problem)));
+    }
+}
+
+#[test]
+fn chain_with_windows_line_ends_is_valid_for_its_dns_and_ip_names() {
+    let ca = TestCa::new("ours");
+    let issued = ca.authority.issue(&["host-0.hosts", "10.0.0.1", "::1"]).unwrap();
+    let certificate_pem = (issued.certificate_pem + ca.authority.certificate_pem().as_str()).replace('\n', "\r\n");
+    let files = ca.save("host", &Issued { certificate_pem, key_pem: issued.key_pem.replace('\n', "\r\n") });
+    for advertised in ["host-0.hosts:7100", "10.0.0.1:7100", "[::1]:7100"] {
+        assert_eq!(load_host(&files, advertised), Ok(()), "{advertised}");
+    }
+}
+
+#[test]
+fn change_is_loaded_once_it_is_stable_and_a_broken_pair_is_reported_once() {
+    let ca = TestCa::new("ours");
+    let NodeFiles { cert, key, .. } = ca.issue("host");
+    let cert_and_key = Some((cert.clone(), key.clone()));
+    let files = Files { trust: Trust::None, cert_and_key, requirements: Requirements::Server };
+    let mut watcher = Watcher::new(files.clone(), files.read().unwrap());
+    let mut check_three_times = || {
+        [(); 3].map(|()| match watcher.check() {
+            Ok(None) => "nothing",
+            Ok(Some(_)) => "loaded",
+            Err(_) => "warning",
+        })
+    };
+    assert_eq!(check_three_times(), ["nothing"; 3]);
+    let renewed = ca.authority.issue(&["host"]).unwrap();
+    fs::write(&cert, &renewed.certificate_pem).unwrap();
+    assert_eq!(check_three_times(), ["nothing", "warning", "nothing"]);
+    fs::write(&key, &renewed.key_pem).unwrap();
+    assert_eq!(check_three_times(), ["nothing", "loaded", "nothing"]);
+    fs::remove_file(&key).unwrap();
+    assert_eq!(check_three_times(), ["nothing", "warning", "nothing"]);
+}

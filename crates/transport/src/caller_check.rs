@@ -1,0 +1,159 @@
+//! Checks that the certificate of a calling node is valid for the address of the node that the caller claims to be.
+//!
+//! | this host's table | certificate | result |
+//! |---|---|---|
+//! | lists the node | valid for the listed address | accepted |
+//! | lists the node | not valid for it | the other hosts are asked, because the node may have moved |
+//! | does not list the node, or does not exist yet | any | the other hosts are asked |
+//!
+//! Asking is necessary because a host gets its table over these same streams. A host with an old table would otherwise
+//! refuse the leader that could update the table. Accepting unlisted callers instead would make the check useless,
+//! because a caller could claim a random id. The caller is refused unless another host reports a matching address.
+//!
+//! An unlisted caller is checked only when it sends more than the hello. `conclave doctor` sends only a hello, with a
+//! random id. A plain-text caller has no certificate and is not checked; the listener decides whether to admit it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_network::{Caller, CallerCertificate, WarningLimit};
+use conclave_types::NodeUuid;
+use futures::stream::{BoxStream, StreamExt};
+use tokio::time::{Instant, timeout_at};
+
+use crate::handshake::HandshakeError;
+
+/// Time that the other hosts get to report an address. Shorter than the caller's timeout for the handshake.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Source of the addresses of the cluster's nodes.
+pub trait NodeDirectory: Send + Sync + 'static {
+    /// Returns the node's address in this host's cluster table.
+    fn listed_address(&self, node: NodeUuid) -> Option<String>;
+
+    /// Asks other hosts for the node's address, and yields each answer as it arrives.
+    fn reported_addresses(&self, node: NodeUuid) -> BoxStream<'static, String>;
+}
+
+pub(crate) struct CallerCheck {
+    directory: Arc<dyn NodeDirectory>,
+    warnings: WarningLimit,
+}
+
+/// The postponed check of a caller that this host's table did not list at the hello.
+pub(crate) struct PendingCheck {
+    check: Arc<CallerCheck>,
+    node: NodeUuid,
+    certificate: Arc<dyn CallerCertificate>,
+}
+
+impl CallerCheck {
+    pub fn new(directory: Arc<dyn NodeDirectory>) -> Arc<CallerCheck> {
+        Arc::new(CallerCheck { directory, warnings: WarningLimit::default() })
+    }
+
+    /// Checks a caller that claims to be `node`. Returns a check to run later if the table does not list the node.
+    pub async fn at_hello(
+        self: &Arc<Self>,
+        node: NodeUuid,
+        caller: Caller,
+    ) -> Result<Option<PendingCheck>, HandshakeError> {
+        let Caller::Certified(certificate) = caller else { return Ok(None) };
+        match self.directory.listed_address(node) {
+            Some(_) => self.verify(node, &*certificate).await.map(|()| None),
+            None => Ok(Some(PendingCheck { check: self.clone(), node, certificate })),
+        }
+    }
+
+    async fn verify(&self, node: NodeUuid, certificate: &dyn CallerCertificate) -> Result<(), HandshakeError> {
+        let listed = self.directory.listed_address(node);
+        if listed.as_ref().is_some_and(|address| certificate.is_valid_for(address)) {
+            return Ok(());
+        }
+        let deadline = Instant::now() + REPORT_TIMEOUT;
+        let mut reported = self.directory.reported_addresses(node);
+        while let Ok(Some(address)) = timeout_at(deadline, reported.next()).await {
+            if certificate.is_valid_for(&address) {
+                return Ok(());
+            }
+        }
+        let refusal = match listed {
+            Some(address) => HandshakeError::Certificate { node, address },
+            None => HandshakeError::UnknownNode(node),
+        };
+        if self.warnings.allows_warning() {
+            tracing::warn!(%refusal, "refused a peer");
+        }
+        Err(refusal)
+    }
+}
+
+impl PendingCheck {
+    pub async fn run(self) -> Result<(), HandshakeError> {
+        self.check.verify(self.node, &*self.certificate).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::stream;
+
+    use super::*;
+
+    const NODE: NodeUuid = NodeUuid([1; 16]);
+
+    struct Directory {
+        listed: Option<&'static str>,
+        reported: Option<&'static str>,
+    }
+
+    impl NodeDirectory for Directory {
+        fn listed_address(&self, _: NodeUuid) -> Option<String> {
+            self.listed.map(str::to_owned)
+        }
+
+        /// Never ends, like the answers of a cluster in which one host is silent.
+        fn reported_addresses(&self, _: NodeUuid) -> BoxStream<'static, String> {
+            stream::iter(self.reported.map(str::to_owned)).chain(stream::pending()).boxed()
+        }
+    }
+
+    struct CertificateOfA;
+
+    impl CallerCertificate for CertificateOfA {
+        fn is_valid_for(&self, address: &str) -> bool {
+            address == "a:1"
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn caller_is_accepted_only_if_its_certificate_names_the_listed_or_a_reported_address() {
+        let wrong_certificate = Err(HandshakeError::Certificate { node: NODE, address: "b:1".to_owned() });
+        let rows = [
+            (Some("a:1"), None, Ok(())),
+            (Some("b:1"), Some("a:1"), Ok(())),
+            (Some("b:1"), Some("b:1"), wrong_certificate.clone()),
+            (Some("b:1"), None, wrong_certificate),
+            (None, Some("a:1"), Ok(())),
+            (None, Some("b:1"), Err(HandshakeError::UnknownNode(NODE))),
+            (None, None, Err(HandshakeError::UnknownNode(NODE))),
+        ];
+        for (listed, reported, expected) in rows {
+            let check = CallerCheck::new(Arc::new(Directory { listed, reported }));
+            let result = match check.at_hello(NODE, Caller::Certified(Arc::new(CertificateOfA))).await {
+                Ok(Some(pending)) => {
+                    assert_eq!(listed, None, "only the check of an unlisted caller is postponed");
+                    pending.run().await
+                }
+                decided => decided.map(drop),
+            };
+            assert_eq!(result, expected, "listed {listed:?}, reported {reported:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn plain_text_caller_is_not_checked() {
+        let check = CallerCheck::new(Arc::new(Directory { listed: Some("b:1"), reported: None }));
+        assert!(matches!(check.at_hello(NODE, Caller::Anonymous).await, Ok(None)));
+    }
+}
