@@ -38,20 +38,22 @@ async fn old_key_works_until_the_overlap_ends(fixture: &Fixture) -> Result<()> {
     let old = create_key(&owner, ApiKeyFormat::Conclave).await?;
     let create = request!(CreateTokenRequest { parent: PROJECT, participant: "ada" });
     let old_token = fixture.user(&old.text).await?.create_token(create).await?.token;
-    let rotate = |overlap| owner.rotate_api_key(request!(RotateApiKeyRequest { name: &old.name, overlap: overlap }));
+    let rotate = |overlap_seconds| {
+        owner.rotate_api_key(request!(RotateApiKeyRequest { name: &old.name, overlap: seconds(overlap_seconds) }))
+    };
 
-    let rotated = rotate(seconds(600)).await?;
+    let rotated = rotate(600).await?;
     for credential in [&old.text, &old_token, &rotated.key] {
         fixture.caller(credential).await?;
     }
     let end = rotated.previous.and_then(|key| key.end_time).context("the old key has no end")?;
-    let later_end = rotate(seconds(6_000)).await?.previous.and_then(|key| key.end_time);
+    let later_end = rotate(6_000).await?.previous.and_then(|key| key.end_time);
     ensure!(later_end == Some(end), "a second rotation moved the end from {end} to {later_end:?}");
 
-    rotate(seconds(0)).await?;
+    rotate(0).await?;
     refused(fixture.caller(&old.text).await, TokenRevoked)?;
     refused(fixture.caller(&old_token).await, TokenRevoked)?;
-    refused(rotate(seconds(600)).await, KeyNotFound)?;
+    refused(rotate(600).await, KeyNotFound)?;
     fixture.caller(&rotated.key).await?;
 
     let listed = owner.list_api_keys(request!(ListApiKeysRequest { parent: PROJECT })).await?;
