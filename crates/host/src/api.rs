@@ -21,7 +21,10 @@ mod documents;
 mod messaging;
 mod participants;
 mod queues;
+mod room_key_lookup;
+mod room_keys;
 mod rooms;
+mod secrets;
 mod sessions;
 mod state;
 

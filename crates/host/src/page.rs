@@ -5,7 +5,7 @@ use prost::Message;
 
 /// One page of a list response. Holds at most the requested number of resources, and at most [`MAX_PAGE_BYTES`].
 ///
-/// Used for lists of rooms and participants, because one room or participant may have kilobytes of metadata. Other
+/// Used for lists of rooms, participants and room keys, because each of them may take kilobytes. Other
 /// lists need no byte limit: a thousand queues, documents or versions always fit into one gRPC message.
 pub struct Page<R> {
     pub resources: Vec<R>,

@@ -13,6 +13,7 @@ pub enum Resource<'a> {
     Queue(&'a QueueName),
     Document(&'a DocumentPath),
     Entry(&'a EntryKey),
+    Secret(&'a EntryKey),
 }
 
 /// Checks that the caller's claims grant `scope` for `resource`. Each API method declares its scope in its protobuf
@@ -35,6 +36,9 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             require_scope_for_keys_in_field(claims.may_read_state_entry(key), "state", "name")
         }
         (Scope::StateWrite, Resource::Entry(key)) => check_may_write_entry(claims, key),
+        (Scope::SecretsRead, Resource::Secret(name)) => need(claims.may_read_secret(name), "secrets"),
+        (Scope::SecretsWrite, Resource::Secret(name)) => need(claims.may_write_secret(name), "secrets, not read-only"),
+        (Scope::Keys, _) => need(claims.may_manage_room_keys(), "keys"),
         (
             Scope::QueuesSend
             | Scope::QueuesReceive
@@ -42,6 +46,10 @@ pub fn check(claims: &Claims, scope: Scope, resource: Resource<'_>) -> Result<()
             | Scope::SyncWrite
             | Scope::StateRead
             | Scope::StateWrite
+            | Scope::SecretsRead
+            | Scope::SecretsWrite
+            | Scope::Project
+            | Scope::Operator
             | Scope::Unspecified,
             _,
         ) => Err(Fault::internal("a method whose scope does not fit its resource")),
@@ -118,6 +126,10 @@ pub fn check_may_read_key_or_prefix(claims: &Claims, selector: &KeySelector) -> 
 
 pub fn check_may_read_any_entry(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_any_state_entry(), "state")
+}
+
+pub fn check_may_read_any_secret(claims: &Claims) -> Result<(), Fault> {
+    need(claims.may_read_any_secret(), "secrets")
 }
 
 /// Like [`need`], for a permission that applies per state key. The error names the request field that selects the keys.

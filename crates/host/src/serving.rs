@@ -2,11 +2,11 @@
 //! claims of each request.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 
-use conclave_auth::{CLAIMS_HEADER, Claims};
-use conclave_cluster::{ClusterTable, ShardState};
+use conclave_auth::{CLAIMS_HEADER, Claims, RootKey};
+use conclave_cluster::{ClusterTable, ClusterToken, ShardState};
 use conclave_proto::envelope::STREAM_HEADER;
 use conclave_proto::v1::ErrorReason;
 use conclave_telemetry::instruments::HostInstruments;
@@ -31,6 +31,9 @@ pub struct Serving {
     /// Number of completed membership changes in groups that this host led.
     pub rebuilds: AtomicU64,
     pub instruments: Arc<HostInstruments>,
+    pub token: ClusterToken,
+    /// Computed at its first use. The token and the cluster's secret, from which it follows, never change.
+    pub root_key: OnceLock<RootKey>,
 }
 
 /// A replica that could not be opened.
@@ -45,6 +48,14 @@ impl Serving {
         let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
         let secret = table.secret.bytes().try_into().map_err(|_| Fault::internal("cluster secret"))?;
         Ok(Secrets::new(secret))
+    }
+
+    pub fn root_key(&self) -> Result<RootKey, Fault> {
+        if let Some(key) = self.root_key.get() {
+            return Ok(key.clone());
+        }
+        let table = self.table.borrow().clone().ok_or_else(Fault::no_leader)?;
+        Ok(self.root_key.get_or_init(|| RootKey::new(self.token.root_key(&table))).clone())
     }
 
     /// Returns the shard and slot of a room name, if the shard is hosted here and active.

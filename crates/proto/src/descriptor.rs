@@ -6,7 +6,7 @@ use prost_types::source_code_info::Location;
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto, FileDescriptorSet};
 
 use crate::envelope::body;
-use crate::methods::{METHODS, Scope};
+use crate::methods::{Kind, METHODS, Scope};
 use crate::v1::ErrorReason;
 
 const PACKAGE: &str = "conclave.v1";
@@ -120,9 +120,10 @@ fn field_1_of_every_request_is_its_resource() {
         let input = method.input_type().trim_start_matches(".conclave.v1");
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
-        // Two methods have no resource in field 1. `Connect` names its room in its first frame, and `GetLimits` is
-        // answered by the gateway without routing.
-        if ["Connect", "GetLimits"].contains(&method.name()) {
+        // `Connect` names its room in its first frame. The gateway answers `GetLimits` and the methods for projects
+        // without routing.
+        let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
+        if matches!(rules.kind, Kind::Session | Kind::Limits | Kind::Project) {
             continue;
         }
         assert_field_1_is_a_string_named(message, &["name", "parent"]);
@@ -242,11 +243,13 @@ fn comment_of_a_method_names_its_scope() {
                     Scope::None | Scope::ByRequest => continue,
                     Scope::SyncRead | Scope::SyncWrite => "sync".to_owned(),
                     Scope::StateRead | Scope::StateWrite => "state".to_owned(),
+                    Scope::SecretsRead | Scope::SecretsWrite => "secrets".to_owned(),
                     scope => scope.as_str_name().trim_start_matches("SCOPE_").to_lowercase().replace('_', "."),
                 };
                 let comment = comment(&file, &[FILE_SERVICE, service_index, SERVICE_METHOD, index]);
                 assert!(comment.contains(&format!("`{scope}`")), "{} needs `{scope}`: {comment}", method.name());
-                let needs_write_access = matches!(rules.scope, Scope::SyncWrite | Scope::StateWrite);
+                let needs_write_access =
+                    matches!(rules.scope, Scope::SyncWrite | Scope::StateWrite | Scope::SecretsWrite);
                 let names_write_access = comment.contains("not read-only") || comment.contains("write access");
                 assert_eq!(names_write_access, needs_write_access, "{}", method.name());
             }

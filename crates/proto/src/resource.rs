@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use conclave_types::{DocumentPath, EntryKey, NameError, ParticipantName, QueueName, RoomName};
+use conclave_types::{DocumentPath, EntryKey, NameError, ParticipantName, QueueName, RoomKeyNumber, RoomName};
 
 /// `rooms/{room}`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,6 +31,20 @@ pub struct DocumentResource {
 pub struct EntryPath {
     pub room: RoomName,
     pub key: EntryKey,
+}
+
+/// Parsed resource name of a secret: `rooms/{room}/secrets/{secret}`. The secret's name may contain slashes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct SecretPath {
+    pub room: RoomName,
+    pub name: EntryKey,
+}
+
+/// `rooms/{room}/keys/{number}`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RoomKeyPath {
+    pub room: RoomName,
+    pub number: RoomKeyNumber,
 }
 
 /// `rooms/{room}/participants/{participant}`.
@@ -72,6 +86,8 @@ const ROOM_FORM: &str = "rooms/{room}";
 const QUEUE_FORM: &str = "rooms/{room}/queues/{queue}";
 const DOCUMENT_FORM: &str = "rooms/{room}/documents/{path}";
 const ENTRY_FORM: &str = "rooms/{room}/state/{key}";
+const SECRET_FORM: &str = "rooms/{room}/secrets/{secret}";
+const ROOM_KEY_FORM: &str = "rooms/{room}/keys/{number}";
 const PARTICIPANT_FORM: &str = "rooms/{room}/participants/{participant}";
 const SUBSCRIBED_FORM: &str = "rooms/{room}, alone or followed by /messages, /ephemeral, /participants, /state, \
      /documents/{path} or /queues/{queue}";
@@ -116,6 +132,26 @@ impl FromStr for EntryPath {
     fn from_str(text: &str) -> Result<Self, ResourceError> {
         let (room, key) = split_room_and_child_name(text, "state/", ENTRY_FORM)?;
         Ok(EntryPath { room, key: key.parse()? })
+    }
+}
+
+impl FromStr for SecretPath {
+    type Err = ResourceError;
+
+    fn from_str(text: &str) -> Result<Self, ResourceError> {
+        let (room, name) = split_room_and_child_name(text, "secrets/", SECRET_FORM)?;
+        Ok(SecretPath { room, name: name.parse().map_err(|error| NameError { field: "secret", ..error })? })
+    }
+}
+
+impl FromStr for RoomKeyPath {
+    type Err = ResourceError;
+
+    fn from_str(text: &str) -> Result<Self, ResourceError> {
+        let (room, digits) = split_room_and_child_name(text, "keys/", ROOM_KEY_FORM)?;
+        // Comparing with the text refuses a sign and leading zeros, so that each key has one name.
+        let number = digits.parse().ok().filter(|number: &u32| number.to_string() == digits);
+        Ok(RoomKeyPath { room, number: RoomKeyNumber(number.ok_or(ResourceError::Form { expected: ROOM_KEY_FORM })?) })
     }
 }
 
@@ -207,6 +243,18 @@ impl fmt::Display for DocumentResource {
 impl fmt::Display for EntryPath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rooms/{}/state/{}", self.room, self.key)
+    }
+}
+
+impl fmt::Display for SecretPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "rooms/{}/secrets/{}", self.room, self.name)
+    }
+}
+
+impl fmt::Display for RoomKeyPath {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "rooms/{}/keys/{}", self.room, self.number.0)
     }
 }
 
@@ -328,6 +376,20 @@ mod tests {
         for key in ["", "a\nb", &"x".repeat(513)] {
             let refused = format!("rooms/a/state/{key}").parse::<EntryPath>();
             assert!(matches!(refused, Err(ResourceError::Name(NameError { field: "key", .. }))), "{refused:?}");
+        }
+    }
+
+    #[test]
+    fn secret_and_room_key_paths_round_trip_and_other_forms_are_refused() {
+        let (secret, key) = ("rooms/a/secrets/db/password", "rooms/a/keys/17");
+        assert_eq!(secret.parse::<SecretPath>().expect("a secret").to_string(), secret);
+        assert_eq!(key.parse::<RoomKeyPath>().expect("a key").to_string(), key);
+        assert_eq!("rooms/a/state/b".parse::<SecretPath>(), Err(ResourceError::Form { expected: SECRET_FORM }));
+        let unnamed = "rooms/a/secrets/".parse::<SecretPath>();
+        assert!(matches!(unnamed, Err(ResourceError::Name(NameError { field: "secret", .. }))), "{unnamed:?}");
+        for number in ["", "x", "-1", "+1", "01", "1/2", "4294967296"] {
+            let refused = format!("rooms/a/keys/{number}").parse::<RoomKeyPath>();
+            assert_eq!(refused, Err(ResourceError::Form { expected: ROOM_KEY_FORM }), "{number}");
         }
     }
 

@@ -4,6 +4,7 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::ErrorReason;
 use conclave_room::Refusal;
 use conclave_types::Revision;
+use conclave_types::limits::{MAX_ROOM_KEYS, MAX_SECRETS};
 
 const SINCE_FIELD: &str = "condition.unchanged.since_revision";
 
@@ -73,6 +74,25 @@ pub fn refused(refusal: Refusal) -> ApiError {
             let message = "with this delta, the sum would not fit into a signed 64-bit integer";
             return ApiError::new(ErrorReason::IntegerOverflow, message).with("field", "delta");
         }
+        Refusal::SecretDiffers { version: Revision(0) } => {
+            return write_condition_failed_error("the secret is absent", Revision(0)).with("field", "if_version");
+        }
+        Refusal::SecretDiffers { version } => {
+            let found = format!("the secret exists and has version {version}");
+            return write_condition_failed_error(&found, version).with("field", "if_version");
+        }
+        Refusal::SecretLimit => {
+            let message = format!("the room has reached its limit of {MAX_SECRETS} secrets: delete some");
+            return ApiError::new(ErrorReason::SecretLimit, message).with("limit", MAX_SECRETS);
+        }
+        Refusal::RoomKeyLimit => {
+            let message = format!("the room has reached its limit of {MAX_ROOM_KEYS} keys and invites: revoke some");
+            return ApiError::new(ErrorReason::RoomKeyLimit, message).with("limit", MAX_ROOM_KEYS);
+        }
+        Refusal::InviteNotFound => {
+            (ErrorReason::KeyNotFound, "the room has no such invite, or the invite has ended: ask for a new one")
+        }
+        Refusal::InviteUsed => (ErrorReason::InviteUsed, "the invite was already exchanged: ask for a new one"),
         Refusal::Superseded => (ErrorReason::Superseded, "a newer attachment of this session exists"),
         Refusal::SessionExpired => {
             (ErrorReason::SessionExpired, "the session expired with frames whose outcome is not known any more")

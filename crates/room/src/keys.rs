@@ -41,6 +41,10 @@
 //!
 //! 03  summary of commits                       04  commit              revision:u64 (its last)
 //!
+//! 70  number of secrets                        80  counts of room keys
+//! 71  secret description  name                 81  room key            number:u32
+//! 72  secret value        name                 82  scopes of room key  number:u32
+//!
 //! kind 0  local header    kind 1  base chunk  index:u32    kind 2  update  revision:u64
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
@@ -64,6 +68,8 @@ mod entries;
 mod local;
 mod messages;
 mod queues;
+mod room_keys;
+mod secrets;
 
 #[cfg(test)]
 mod tests;
@@ -129,6 +135,12 @@ pub(crate) enum Tag {
     EntryExpiry = 0x52,
     EntryChange = 0x53,
     ChangedEntry = 0x54,
+    SecretCount = 0x70,
+    SecretDescription = 0x71,
+    SecretValue = 0x72,
+    RoomKeyCounts = 0x80,
+    RoomKey = 0x81,
+    RoomKeyScopes = 0x82,
 }
 
 /// Builds the storage keys of one Raft group.

@@ -29,6 +29,10 @@ pub(crate) mod entry;
 
 pub(crate) mod commit;
 
+pub(crate) mod secret;
+
+pub(crate) mod room_key;
+
 pub(crate) mod session;
 
 pub(crate) mod request;
@@ -78,5 +82,8 @@ pub use read::{
     StoredUpdate, VersionView,
 };
 pub use room::RoomState;
+pub use room_key::create::InviteSettings;
+pub use room_key::{RoomKey, RoomKeyFormat, RoomKeyState};
+pub use secret::{EncryptedSecret, SecretDescription};
 pub use state::Warm;
 pub use tables::{Pairs, TableError, TableReads, Tables};

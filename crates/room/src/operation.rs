@@ -88,6 +88,11 @@ operations! {
     DeleteEntry in entry::delete = Some(22),
     UpdateStateLimits in entry::update_limits = Some(23),
     Commit in commit = Some(24),
+    PutSecret in secret::put = Some(25),
+    DeleteSecret in secret::delete = Some(26),
+    CreateRoomKey in room_key::create = Some(27),
+    RedeemInvite in room_key::redeem = Some(28),
+    RevokeRoomKey in room_key::revoke = Some(29),
     Advance in advance = None,
 }
 
@@ -97,7 +102,7 @@ impl Operation {
     pub fn room(&self) -> Option<RoomUid> {
         match self.target() {
             Target::Shard | Target::NewRoom(..) => None,
-            Target::Room(room) | Target::Child(room, _) => Some(room),
+            Target::Room(room) | Target::Child(room, _) | Target::RoomKey(room, _) => Some(room),
         }
     }
 

@@ -7,13 +7,14 @@
 use bytes::Bytes;
 use conclave_types::{
     AttachmentNumber, DeliveryId, DocumentNumber, DocumentPath, EntryKey, ParticipantName, QueueName, Revision,
-    RoomUid, SessionId, Timestamp,
+    RoomKeyNumber, RoomUid, SessionId, Timestamp,
 };
 
 use crate::commit::{CommitPart, Committed};
 use crate::entry::Entry;
 use crate::entry::changes::EntryChange;
 use crate::queue::DeadLetter;
+use crate::room_key::RoomKeyFormat;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
@@ -119,6 +120,28 @@ pub enum Outcome {
         revision: Revision,
         deleted: bool,
         previous: Option<Box<Entry>>,
+    },
+    /// `revision` is also the secret's new version.
+    SecretPut {
+        revision: Revision,
+    },
+    /// `existed` is false if the secret was absent. For an absent secret, `revision` is the room's current revision.
+    SecretDeleted {
+        revision: Revision,
+        existed: bool,
+    },
+    /// The caller gets a room key, or the key's invite. The outcome holds all that determines their text, so that a
+    /// retry gets the same text even if its request differs.
+    RoomKeyIssued {
+        revision: Revision,
+        number: RoomKeyNumber,
+        is_invite: bool,
+        format: RoomKeyFormat,
+    },
+    /// `existed` is false if the key was absent. For an absent key, `revision` is the room's current revision.
+    RoomKeyRevoked {
+        revision: Revision,
+        existed: bool,
     },
     Committed(Committed),
     /// The commit had no effect, because one of its conditions or writes was refused.
@@ -240,6 +263,15 @@ pub enum Refusal {
     },
     NotAnInteger,
     IntegerOverflow,
+    /// The secret does not have the required version. `version` is the secret's version, or 0 if it is absent.
+    SecretDiffers {
+        version: Revision,
+    },
+    SecretLimit,
+    RoomKeyLimit,
+    /// The invite never existed, has expired, or was revoked with its key.
+    InviteNotFound,
+    InviteUsed,
     Superseded,
     SessionExpired,
     /// Another participant or room owns this session.

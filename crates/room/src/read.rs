@@ -9,7 +9,9 @@ mod items;
 mod messages;
 mod queues;
 mod requests;
+mod room_keys;
 mod rooms;
+mod secrets;
 mod versions;
 
 use conclave_types::{GroupId, RoomUid, Timestamp};
@@ -28,7 +30,9 @@ pub use items::*;
 pub use messages::*;
 pub use queues::*;
 pub use requests::*;
+pub use room_keys::*;
 pub use rooms::*;
+pub use secrets::*;
 pub use versions::*;
 
 /// Returns the shard's clock: the highest timestamp of any applied log entry, or 0 before the first entry.

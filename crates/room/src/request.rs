@@ -45,11 +45,12 @@ impl StoredRequestTarget {
     fn new(kind: u8, target: Target<'_>) -> Option<StoredRequestTarget> {
         let (slot, room, name) = match target {
             Target::Shard => return None,
-            Target::NewRoom(slot, name) => (slot, 0, name.as_bytes()),
-            Target::Room(room) => (room.slot, room.number.0, &[][..]),
-            Target::Child(room, name) => (room.slot, room.number.0, name),
+            Target::NewRoom(slot, name) => (slot, 0, Bytes::copy_from_slice(name.as_bytes())),
+            Target::Room(room) => (room.slot, room.number.0, Bytes::new()),
+            Target::Child(room, name) => (room.slot, room.number.0, Bytes::copy_from_slice(name)),
+            Target::RoomKey(room, key) => (room.slot, room.number.0, Bytes::copy_from_slice(&key.0.to_be_bytes())),
         };
-        Some(StoredRequestTarget { kind, slot: slot.0.into(), room, name: Bytes::copy_from_slice(name) })
+        Some(StoredRequestTarget { kind, slot: slot.0.into(), room, name })
     }
 }
 

@@ -8,10 +8,10 @@ mod refusal;
 
 use bytes::Bytes;
 use conclave_types::limits::MAX_BATCH_ITEMS;
-use conclave_types::{Revision, RoomNumber, RoomUid, Slot};
+use conclave_types::{Revision, RoomKeyNumber, RoomNumber, RoomUid, Slot};
 
 use crate::codec::{Reader, Writer};
-use crate::{CancelResult, CommitPart, DeliveryResult, Outcome, TableError};
+use crate::{CancelResult, CommitPart, DeliveryResult, Outcome, RoomKeyFormat, TableError};
 
 use refusal::{read_refusal, write_refusal};
 
@@ -40,6 +40,10 @@ const ENTRY_DELETED: u8 = 22;
 const COMMITTED: u8 = 23;
 const CONDITION_REFUSED: u8 = 24;
 const WRITE_REFUSED: u8 = 25;
+const SECRET_PUT: u8 = 26;
+const SECRET_DELETED: u8 = 27;
+const ROOM_KEY_ISSUED: u8 = 28;
+const ROOM_KEY_REVOKED: u8 = 29;
 
 /// Encodes an outcome for storage. Fails for the outcomes of leasing items, resuming a session and running timers.
 /// Those outcomes are never stored, because a retry computes them again.
@@ -109,6 +113,21 @@ pub(crate) fn write(outcome: &Outcome, writer: &mut Writer) -> Result<(), TableE
         Outcome::EntryDeleted { revision, deleted, .. } => {
             write_kind_and_revision(writer, ENTRY_DELETED, *revision);
             writer.u8((*deleted).into());
+        }
+        Outcome::SecretPut { revision } => write_kind_and_revision(writer, SECRET_PUT, *revision),
+        Outcome::SecretDeleted { revision, existed } => {
+            write_kind_and_revision(writer, SECRET_DELETED, *revision);
+            writer.u8((*existed).into());
+        }
+        Outcome::RoomKeyIssued { revision, number, is_invite, format } => {
+            write_kind_and_revision(writer, ROOM_KEY_ISSUED, *revision);
+            writer.varint(number.0.into());
+            writer.u8((*is_invite).into());
+            format.write(writer);
+        }
+        Outcome::RoomKeyRevoked { revision, existed } => {
+            write_kind_and_revision(writer, ROOM_KEY_REVOKED, *revision);
+            writer.u8((*existed).into());
         }
         Outcome::Committed(committed) => {
             writer.u8(COMMITTED);
@@ -208,6 +227,15 @@ fn read_single_write(kind: u8, reader: &mut Reader) -> Result<Outcome, TableErro
         ENTRY_DELETED => {
             Outcome::EntryDeleted { revision: reader.revision()?, deleted: reader.flag()?, previous: None }
         }
+        SECRET_PUT => Outcome::SecretPut { revision: reader.revision()? },
+        SECRET_DELETED => Outcome::SecretDeleted { revision: reader.revision()?, existed: reader.flag()? },
+        ROOM_KEY_ISSUED => Outcome::RoomKeyIssued {
+            revision: reader.revision()?,
+            number: RoomKeyNumber(reader.u32()?),
+            is_invite: reader.flag()?,
+            format: RoomKeyFormat::read(reader)?,
+        },
+        ROOM_KEY_REVOKED => Outcome::RoomKeyRevoked { revision: reader.revision()?, existed: reader.flag()? },
         REFUSED => Outcome::Refused(read_refusal(reader)?),
         _ => return Err(reader.damaged("unknown kind")),
     })

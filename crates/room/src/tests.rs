@@ -12,7 +12,9 @@ mod local;
 mod messages;
 mod queues;
 mod requests;
+mod room_keys;
 mod rooms;
+mod secrets;
 mod sessions;
 mod versions;
 

@@ -1,6 +1,6 @@
 //! Defines the interface of an operation, which is one transaction over the shard's state.
 
-use conclave_types::{RoomName, RoomUid, Slot};
+use conclave_types::{RoomKeyNumber, RoomName, RoomUid, Slot};
 
 use crate::state::State;
 use crate::{CommitPart, Outcome, Refusal, TableError};
@@ -28,8 +28,10 @@ pub(crate) enum Target<'a> {
     /// A room that is being created, identified by its hash slot and name.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// A queue, document or key-value entry of a room, identified by its name. A commit is identified by its hash.
+    /// A queue, document, key-value entry or secret of a room, identified by its name. A commit is identified by its
+    /// hash, and a new room key by its participant.
     Child(RoomUid, &'a [u8]),
+    RoomKey(RoomUid, RoomKeyNumber),
 }
 
 /// The reason why an operation ended early. `?` converts both a refusal and a storage error into this type.

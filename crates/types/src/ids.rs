@@ -47,6 +47,15 @@ pub struct Epoch(pub u64);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomNumber(pub u64);
 
+/// A room key's number inside its room, from 1 in order of creation; never reused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RoomKeyNumber(pub u32);
+
+impl RoomKeyNumber {
+    /// The highest number that a room issues. A written key has 31 bits for its number.
+    pub const MAX: RoomKeyNumber = RoomKeyNumber(u32::MAX >> 1);
+}
+
 /// The permanent id of a room: its slot and number. A room that is deleted and recreated gets a new uid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomUid {

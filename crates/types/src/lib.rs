@@ -15,8 +15,8 @@ pub mod selector;
 pub use clock::Clock;
 pub use document::{AddedClocks, Clocks, DocumentNumber, Fit, RequiredClock, UpdateClocks, YjsClient};
 pub use ids::{
-    AttachmentNumber, ClusterUuid, DeliveryId, Epoch, GroupId, NodeUuid, ReplicaId, RoomNumber, RoomUid, SessionId,
-    ShardId, Slot,
+    AttachmentNumber, ClusterUuid, DeliveryId, Epoch, GroupId, NodeUuid, ReplicaId, RoomKeyNumber, RoomNumber, RoomUid,
+    SessionId, ShardId, Slot,
 };
 pub use level::FeatureLevel;
 pub use names::{DocumentPath, EntryKey, KeyPrefix, NameError, ParticipantName, ProjectId, QueueName, RoomName};

@@ -173,3 +173,28 @@ pub const MAX_CHANGES_RANGE: std::ops::RangeInclusive<u64> = 1..=100_000;
 pub const DEFAULT_MAX_STATE_BYTES: u64 = 1 << 30;
 pub const DEFAULT_MAX_CHANGE_BYTES: u64 = 256 << 20;
 pub const STATE_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;
+/// Maximum size of a secret's value.
+pub const MAX_SECRET_BYTES: usize = 64 << 10;
+/// Maximum number of secrets in a room. They are listed in one response.
+pub const MAX_SECRETS: usize = 1_000;
+/// Maximum number of room keys and open invites in a room. Creating a key reads a small record of each.
+pub const MAX_ROOM_KEYS: usize = 1_000;
+/// Allowed range for the lifetime of a room key that expires.
+pub const ROOM_KEY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=3_653 * 24 * 60 * 60 * 1_000;
+/// Default and allowed range for the time in which an invite can be redeemed.
+pub const DEFAULT_INVITE_TTL_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
+pub const INVITE_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60 * 60 * 1_000;
+/// Maximum number of room keys that a gateway looks up in one call to a host.
+pub const MAX_ROOM_KEY_LOOKUPS: usize = 512;
+/// Maximum number of projects in a cluster.
+pub const MAX_PROJECTS: usize = 10_000;
+/// Maximum number of a project's API keys that have not ended.
+pub const MAX_API_KEYS: usize = 100;
+/// Maximum number of a project's revoked tokens, and of its revoked participants.
+pub const MAX_REVOKED_TOKENS: usize = 2_000;
+pub const MAX_REVOKED_PARTICIPANTS: usize = 2_000;
+/// Maximum number of a project's identity providers.
+pub const MAX_IDENTITY_PROVIDERS: usize = 8;
+/// Maximum encoded size of all projects with their keys, revocations and identity providers. They are part of the
+/// cluster table, which hosts send to gateways in one message.
+pub const MAX_ACCESS_BYTES: usize = 2 << 20;

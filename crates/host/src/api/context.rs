@@ -2,17 +2,18 @@
 
 use std::sync::Arc;
 
-use conclave_auth::Claims;
+use conclave_auth::{Claims, RootKey};
 use conclave_telemetry::trace;
-use conclave_types::{RoomName, RoomUid, Sequence, SessionId};
+use conclave_types::{Revision, RoomName, RoomUid, Sequence, SessionId};
 
 use crate::events::feed::FeedContext;
 use crate::events::hub::Listener;
-use crate::faults::Fault;
+use crate::faults::{self, Fault};
 use crate::scope;
 use crate::serving::Serving;
-use crate::shard::Shard;
 use crate::shard::leadership::LeaderState;
+use crate::shard::tables::SnapshotTables;
+use crate::shard::{Shard, broken};
 use crate::state::reads::RoomOnLeader;
 
 /// Context of one request: the caller's claims, the room, and the room's shard, which this host leads.
@@ -23,6 +24,8 @@ pub struct Context {
     pub claims: Arc<Claims>,
     pub room: RoomUid,
     pub room_name: RoomName,
+    /// Encrypts secrets and signs room keys.
+    pub root_key: RootKey,
     /// None for a unary call.
     pub frame: Option<Frame>,
 }
@@ -44,7 +47,16 @@ impl Context {
         let (shard, slot) = serving.shard_of(&claims, &room_name)?;
         let leading = shard.leading()?;
         let room = shard.find_room(slot, &claims.project, &room_name).await?;
-        Ok(Context { shard, leading, claims, room, room_name, frame: None })
+        Ok(Context { shard, leading, claims, room, room_name, root_key: serving.root_key()?, frame: None })
+    }
+
+    /// Returns a snapshot that has every write acknowledged before this call, and the room's revision in the snapshot.
+    /// Fails if the room was deleted.
+    pub async fn linearizable_snapshot(&self) -> Result<(SnapshotTables, Revision), Fault> {
+        self.shard.read_barrier().await?;
+        let tables = self.shard.snapshot_tables();
+        let revision = conclave_room::read::revision(&tables, self.shard.group_id(), self.room).map_err(broken)?;
+        Ok((tables, revision.ok_or_else(|| faults::room_not_found(&self.room_name))?))
     }
 
     pub fn session(&self) -> Option<SessionId> {

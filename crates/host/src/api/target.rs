@@ -1,7 +1,9 @@
 //! The kinds of resources, such as rooms, queues and documents, that a request can name in its first protobuf field.
 
-use conclave_proto::resource::{DocumentResource, EntryPath, ParticipantPath, QueuePath, RoomPath};
-use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomName};
+use conclave_proto::resource::{
+    DocumentResource, EntryPath, ParticipantPath, QueuePath, RoomKeyPath, RoomPath, SecretPath,
+};
+use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomKeyNumber, RoomName};
 
 use crate::faults::Fault;
 use crate::scope::Resource;
@@ -56,6 +58,27 @@ impl Target for EntryKey {
 
     fn resource(&self) -> Resource<'_> {
         Resource::Entry(self)
+    }
+}
+
+/// The name of a secret. It has the form of a state key, but other scopes apply to it.
+pub struct SecretName(pub EntryKey);
+
+impl Target for SecretName {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let SecretPath { room, name } = name.parse()?;
+        Ok((room, SecretName(name)))
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        Resource::Secret(&self.0)
+    }
+}
+
+impl Target for RoomKeyNumber {
+    fn parse(name: &str) -> Result<(RoomName, Self), Fault> {
+        let RoomKeyPath { room, number } = name.parse()?;
+        Ok((room, number))
     }
 }
 

@@ -56,6 +56,7 @@ mod tests {
             shards: Vec::new(),
             projects: BTreeSet::new(),
             token_keys: BTreeMap::new(),
+            access: Default::default(),
         };
         ClusterFeatureLevel::of(watch::channel(Some(Arc::new(table))).1)
     }

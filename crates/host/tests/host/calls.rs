@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_auth::{CLAIMS_HEADER, Claims, sign_claims};
+use conclave_proto::codec::MessageCodec;
 use conclave_proto::internal::v1::consumer_service_client::ConsumerServiceClient;
+use conclave_proto::internal::v1::room_key_lookup_service_client::RoomKeyLookupServiceClient;
+use conclave_proto::methods::Call;
 use conclave_proto::status::{reason_of, reason_of_frame};
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::document_service_client::DocumentServiceClient;
@@ -109,6 +112,18 @@ impl Caller {
 
     pub fn consumers(&self) -> ConsumerServiceClient<Channel> {
         ConsumerServiceClient::new(self.channel.clone())
+    }
+
+    pub fn room_key_lookups(&self) -> RoomKeyLookupServiceClient<Channel> {
+        RoomKeyLookupServiceClient::new(self.channel.clone())
+    }
+
+    /// Calls the unary public method that takes this request.
+    pub async fn call<R: Call>(&self, request: R) -> Result<R::Response, Status> {
+        let mut grpc = tonic::client::Grpc::new(self.channel.clone());
+        grpc.ready().await.expect("a channel that connects by itself");
+        let path = http::uri::PathAndQuery::from_static(R::METHOD.path);
+        Ok(grpc.unary(self.request(request), path, MessageCodec::default()).await?.into_inner())
     }
 
     pub async fn send(&self, request: v1::SendItemsRequest) -> Result<v1::SendItemsResponse, Status> {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use conclave_auth::{AccessibleRooms, Claims, Rights, Role};
+use conclave_auth::{AccessibleRooms, Claims, Rights, Role, RootKey};
 use conclave_cluster::{
     ClusterOptions, ClusterTable, ClusterToken, DataFolder, FoundingOptions, LeaderHint, MetaClient, Origin,
     ShardState, TableClient, TableWatch,
@@ -313,6 +313,15 @@ impl Cluster {
             rights: Rights::admin(),
             expires: Timestamp(u64::MAX),
         }
+    }
+
+    /// Returns the claims of a participant whose only permissions are these scopes.
+    pub fn claims_with_scopes(&self, participant: &str, scopes: &[&str]) -> Claims {
+        Claims { rights: Rights::from_scopes(scopes).expect("known scopes"), ..self.claims(participant) }
+    }
+
+    pub fn root_key(&self) -> RootKey {
+        RootKey::new(cluster_token().root_key(&self.table_of(0).expect("a table")))
     }
 
     /// Returns a test client that calls one host directly, as a gateway would. The client acts for `participant` and

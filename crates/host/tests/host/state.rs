@@ -119,7 +119,7 @@ async fn keep_only_changes(caller: &Caller, max_changes: u64) {
 
 /// Asserts that a call failed for this reason, and that its error has this value under the metadata key.
 #[track_caller]
-fn assert_refused<T>(result: Result<T, Status>, expected: ErrorReason, key: &str, value: impl ToString) {
+pub fn assert_refused<T>(result: Result<T, Status>, expected: ErrorReason, key: &str, value: impl ToString) {
     let Err(status) = result else { panic!("the call succeeded instead of failing with {expected:?}") };
     assert_eq!((reason(&status), metadata_of(&status).remove(key)), (expected, Some(value.to_string())), "{status:?}");
 }

@@ -11,7 +11,7 @@ const INTRODUCTION: &str = "\
 
 Generated from [proto/conclave/v1](../proto/conclave/v1) by a test; edit the comments there.
 
-Every call carries a participant token as `authorization: Bearer <token>`; each call below names the scope that it needs.
+Every call carries a credential, such as a participant token or an API key, as `authorization: Bearer <token>`; each call below names the scope that it needs.
 See [errors.md](errors.md) for error reasons and [limits.md](limits.md) for limits.
 Generate clients from the same proto files; `conclave dev` also serves them through gRPC reflection.
 ";

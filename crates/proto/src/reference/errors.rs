@@ -84,13 +84,18 @@ fn begins_with_grpc_status_code(sentence: &str) -> bool {
 /// Returns the text that says whether and when the same request may be retried.
 fn repeat(reason: ErrorReason) -> &'static str {
     match reason {
-        ErrorReason::NotLeader | ErrorReason::NoLeader | ErrorReason::StaleEpoch | ErrorReason::Draining => {
-            "yes, after a moment"
-        }
+        ErrorReason::NotLeader
+        | ErrorReason::NoLeader
+        | ErrorReason::StaleEpoch
+        | ErrorReason::Draining
+        | ErrorReason::ProviderUnavailable => "yes, after a moment",
         ErrorReason::Overloaded => "yes, after the time in `RetryInfo`",
         ErrorReason::OutcomeUnknown | ErrorReason::Internal => "only with the same `request_id`",
         ErrorReason::NotApplied => "yes, as a new frame",
-        ErrorReason::TokenMissing | ErrorReason::TokenInvalid | ErrorReason::TokenExpired => "yes, with a valid token",
+        ErrorReason::TokenMissing
+        | ErrorReason::TokenInvalid
+        | ErrorReason::TokenExpired
+        | ErrorReason::TokenRevoked => "yes, with a valid token",
         ErrorReason::WindowExceeded => "yes, once replies are acknowledged",
         ErrorReason::QueueClosed => "yes, once the queue is open",
         ErrorReason::QueueNotEmpty => "yes, once the queue is empty",
@@ -100,6 +105,9 @@ fn repeat(reason: ErrorReason) -> &'static str {
         | ErrorReason::DocumentLimit
         | ErrorReason::VersionLimit
         | ErrorReason::StateFull
+        | ErrorReason::ProjectFull
+        | ErrorReason::RoomKeyLimit
+        | ErrorReason::SecretLimit
         | ErrorReason::ParticipantLimit => "yes, once below the limit",
         ErrorReason::ParticipantNameHeld => "yes, once the name is free",
         ErrorReason::NotYetAvailable => "yes, after the upgrade",

@@ -76,7 +76,7 @@ pub fn page() -> String {
     page
 }
 
-fn groups() -> [(&'static str, Vec<Limit>); 10] {
+fn groups() -> [(&'static str, Vec<Limit>); 12] {
     [
         ("Sessions", sessions()),
         ("Calls", calls()),
@@ -87,6 +87,8 @@ fn groups() -> [(&'static str, Vec<Limit>); 10] {
         ("State", state()),
         ("Commits", commits()),
         ("Messages and participants", message_and_participant_limits()),
+        ("Secrets and room keys", secrets_and_room_keys()),
+        ("Projects", projects()),
         ("The cluster", cluster()),
     ]
 }
@@ -323,6 +325,48 @@ fn commits() -> Vec<Limit> {
         limit("recent commits that are replayed whole", "MAX_STORED_COMMITS", to(count(MAX_STORED_COMMITS)))
             .then("events of older commits may be split across batches"),
     ]
+}
+
+fn secrets_and_room_keys() -> Vec<Limit> {
+    vec![
+        limit("a secret's value", "MAX_SECRET_BYTES", to(bytes(MAX_SECRET_BYTES as u64))),
+        limit("secrets of a room", "MAX_SECRETS", to(count(MAX_SECRETS as u64))).refused(ErrorReason::SecretLimit),
+        limit("keys and open invites of a room", "MAX_ROOM_KEYS", to(count(MAX_ROOM_KEYS as u64)))
+            .refused(ErrorReason::RoomKeyLimit),
+        limit("a room key's lifetime", "ROOM_KEY_TTL_RANGE_MS", range(ROOM_KEY_TTL_RANGE_MS, time))
+            .default("no limit".to_owned())
+            .refused(ErrorReason::FieldInvalid),
+        limit("an invite's lifetime", "DEFAULT_INVITE_TTL_MS INVITE_TTL_RANGE_MS", range(INVITE_TTL_RANGE_MS, time))
+            .default(time(DEFAULT_INVITE_TTL_MS))
+            .refused(ErrorReason::FieldInvalid),
+        limit(
+            "room keys that a gateway looks up at once",
+            "MAX_ROOM_KEY_LOOKUPS",
+            to(count(MAX_ROOM_KEY_LOOKUPS as u64)),
+        )
+        .by("gateway, host")
+        .then("the rest goes into the next lookup"),
+    ]
+}
+
+fn projects() -> Vec<Limit> {
+    let limits = [
+        limit("projects of a cluster", "MAX_PROJECTS", to(count(MAX_PROJECTS as u64))),
+        limit("API keys of a project that have not ended", "MAX_API_KEYS", to(count(MAX_API_KEYS as u64))),
+        limit("revoked tokens of a project", "MAX_REVOKED_TOKENS", to(count(MAX_REVOKED_TOKENS as u64))),
+        limit(
+            "revoked participants of a project",
+            "MAX_REVOKED_PARTICIPANTS",
+            to(count(MAX_REVOKED_PARTICIPANTS as u64)),
+        ),
+        limit("identity providers of a project", "MAX_IDENTITY_PROVIDERS", to(count(MAX_IDENTITY_PROVIDERS as u64))),
+        limit(
+            "keys, revocations and providers of all projects",
+            "MAX_ACCESS_BYTES",
+            to(bytes(MAX_ACCESS_BYTES as u64)),
+        ),
+    ];
+    limits.map(|limit| limit.refused(ErrorReason::ProjectFull)).into()
 }
 
 fn cluster() -> Vec<Limit> {

@@ -5,12 +5,15 @@
 //! the message.
 
 mod entries;
+mod room_keys;
+mod secrets;
 
 use conclave_proto::internal::v1 as wire;
 use conclave_proto::wire::{Fields, Malformed};
 use conclave_room::operation::{
-    AddToEntry, CancelItems, CreateDocument, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteVersion,
-    MoveItems, PurgeItems, PutEntry, RecordStreamEvent, RenameDocument, UpdateStateLimits,
+    AddToEntry, CancelItems, CreateDocument, CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue,
+    DeleteSecret, DeleteVersion, MoveItems, PurgeItems, PutEntry, PutSecret, RecordStreamEvent, RedeemInvite,
+    RenameDocument, RevokeRoomKey, UpdateStateLimits,
 };
 use conclave_room::{ConsumerStreamEvent, Operation};
 use conclave_types::Revision;
@@ -68,6 +71,11 @@ rare_operations! {
     37 => AddToEntry,
     38 => DeleteEntry,
     39 => UpdateStateLimits,
+    41 => PutSecret,
+    42 => DeleteSecret,
+    43 => CreateRoomKey,
+    44 => RedeemInvite,
+    45 => RevokeRoomKey,
 }
 
 /// Decodes a message, and refuses it if it has an unknown field at any depth.

@@ -379,3 +379,20 @@ fn encoding_of_commit_keys_is_stable() {
     assert_eq!(KEYS.commit_summary(room), of_room(&[0x03]));
     assert_eq!(KEYS.commit(room, Revision(6)), of_room(&[0x04, 0, 0, 0, 0, 0, 0, 0, 6]));
 }
+
+#[test]
+fn layout_of_the_keys_for_secrets_and_room_keys_is_stable() {
+    let room = RoomUid { slot: Slot(5), number: RoomNumber(6) };
+    let (name, number) = ("a/b".parse().unwrap(), conclave_types::RoomKeyNumber(258));
+    let rows: [(Vec<u8>, &[u8]); 6] = [
+        (KEYS.secret_count(room), b"\x70"),
+        (KEYS.secret_description(room, &name), b"\x71a/b"),
+        (KEYS.secret_value(room, &name), b"\x72a/b"),
+        (KEYS.room_key_counts(room), b"\x80"),
+        (KEYS.room_key(room, number), b"\x81\0\0\x01\x02"),
+        (KEYS.room_key_scopes(room, number), b"\x82\0\0\x01\x02"),
+    ];
+    for (key, end) in rows {
+        assert_eq!(key, [&[0, 3, 2, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6], end].concat());
+    }
+}

@@ -40,6 +40,11 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         Refusal::DeliveryStale { .. } => 31,
         Refusal::DeliveryAlreadyDone { .. } => 32,
         Refusal::DocumentDiffers { .. } => 33,
+        Refusal::SecretDiffers { .. } => 34,
+        Refusal::SecretLimit => 35,
+        Refusal::RoomKeyLimit => 36,
+        Refusal::InviteNotFound => 37,
+        Refusal::InviteUsed => 38,
     });
     match refusal {
         Refusal::DeliveryUnknown { index }
@@ -47,6 +52,7 @@ pub(super) fn write_refusal(refusal: Refusal, writer: &mut Writer) {
         | Refusal::DeliveryAlreadyDone { index } => writer.varint(index.into()),
         Refusal::EntryDiffers { revision }
         | Refusal::DocumentDiffers { revision }
+        | Refusal::SecretDiffers { version: revision }
         | Refusal::PrefixChanged { revision }
         | Refusal::RevisionTooOld { kept_after: revision }
         | Refusal::RevisionAhead { revision } => writer.revision(revision),
@@ -90,6 +96,11 @@ pub(super) fn read_refusal(reader: &mut Reader) -> Result<Refusal, TableError> {
         31 => Refusal::DeliveryStale { index: reader.u32()? },
         32 => Refusal::DeliveryAlreadyDone { index: reader.u32()? },
         33 => Refusal::DocumentDiffers { revision: reader.revision()? },
+        34 => Refusal::SecretDiffers { version: reader.revision()? },
+        35 => Refusal::SecretLimit,
+        36 => Refusal::RoomKeyLimit,
+        37 => Refusal::InviteNotFound,
+        38 => Refusal::InviteUsed,
         _ => return Err(reader.damaged("unknown refusal")),
     })
 }

@@ -52,6 +52,15 @@ fn outcome() -> impl Strategy<Value = Outcome> {
             deleted,
             previous: None
         }),
+        revision().prop_map(|revision| Outcome::SecretPut { revision }),
+        (revision(), any::<bool>()).prop_map(|(revision, existed)| Outcome::SecretDeleted { revision, existed }),
+        (revision(), any::<bool>()).prop_map(|(revision, existed)| Outcome::RoomKeyRevoked { revision, existed }),
+        (revision(), any::<(u32, bool, bool)>(), "[a-z_]{2,16}").prop_map(
+            |(revision, (number, is_invite, short), prefix)| {
+                let (number, format) = (RoomKeyNumber(number), RoomKeyFormat { prefix, short });
+                Outcome::RoomKeyIssued { revision, number, is_invite, format }
+            }
+        ),
         refusal().prop_map(Outcome::Refused),
         (
             prop_oneof![any::<u32>().prop_map(CommitPart::Condition), any::<u32>().prop_map(CommitPart::Write)],
@@ -74,6 +83,7 @@ fn refusal() -> impl Strategy<Value = Refusal> {
             Refusal::PrefixChanged { revision: Revision(number) },
             Refusal::RevisionTooOld { kept_after: Revision(number) },
             Refusal::RevisionAhead { revision: Revision(number) },
+            Refusal::SecretDiffers { version: Revision(number) },
             Refusal::TooManyEntries { limit: number },
             Refusal::StateTooLarge { limit: number },
         ])),
@@ -101,6 +111,10 @@ fn refusal() -> impl Strategy<Value = Refusal> {
             Refusal::QueueNotEmpty,
             Refusal::NotAnInteger,
             Refusal::IntegerOverflow,
+            Refusal::SecretLimit,
+            Refusal::RoomKeyLimit,
+            Refusal::InviteNotFound,
+            Refusal::InviteUsed,
         ]),
     ]
 }
@@ -163,6 +177,29 @@ fn outcome_encoding_is_stable() {
         assert_eq!(&encode(&outcome).unwrap()[..], [kind, 9]);
     }
     assert_eq!(&encode(&Outcome::Refused(Refusal::NeedSync)).unwrap()[..], [6, 15]);
+}
+
+#[test]
+fn encoding_of_the_outcomes_for_secrets_and_room_keys_is_stable() {
+    let revision = Revision(9);
+    let format = RoomKeyFormat { prefix: "a_".into(), short: false };
+    let rows: [(Outcome, &[u8]); 9] = [
+        (Outcome::SecretPut { revision }, &[26, 9]),
+        (Outcome::SecretDeleted { revision, existed: true }, &[27, 9, 1]),
+        (
+            Outcome::RoomKeyIssued { revision, number: RoomKeyNumber(3), is_invite: true, format },
+            &[28, 9, 3, 1, 2, b'a', b'_', 0],
+        ),
+        (Outcome::RoomKeyRevoked { revision, existed: false }, &[29, 9, 0]),
+        (Outcome::Refused(Refusal::SecretDiffers { version: revision }), &[6, 34, 9]),
+        (Outcome::Refused(Refusal::SecretLimit), &[6, 35]),
+        (Outcome::Refused(Refusal::RoomKeyLimit), &[6, 36]),
+        (Outcome::Refused(Refusal::InviteNotFound), &[6, 37]),
+        (Outcome::Refused(Refusal::InviteUsed), &[6, 38]),
+    ];
+    for (outcome, bytes) in rows {
+        assert_eq!(&encode(&outcome).unwrap()[..], bytes, "{outcome:?}");
+    }
 }
 
 #[test]

@@ -5,18 +5,21 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use conclave_room::operation::{
     AckDeliveries, AddToEntry, AttachSession, CancelItems, Commit, ConfigureQueue, CreateDocument, CreateRoom,
-    CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteVersion, ExtendLeases, LeaseItems,
-    MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry, RecordStreamEvent,
-    RenameDocument, SendItems, UpdateRoom, UpdateStateLimits,
+    CreateRoomKey, CreateVersion, DeleteDocument, DeleteEntry, DeleteQueue, DeleteRoom, DeleteSecret, DeleteVersion,
+    ExtendLeases, LeaseItems, MergedSends, MoveItems, NackDeliveries, PostMessage, PurgeItems, PushUpdate, PutEntry,
+    PutSecret, RecordStreamEvent, RedeemInvite, RenameDocument, RevokeRoomKey, SendItems, UpdateRoom,
+    UpdateStateLimits,
 };
 use conclave_room::{
-    Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EntryCondition, EntryWrite, ItemOptions,
-    MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState, Receiver, SessionFrame, SettingsPatch,
+    Advance, Command, CommitCondition, Configure, ConsumerStreamEvent, EncryptedSecret, EntryCondition, EntryWrite,
+    InviteSettings, ItemOptions, MessageRetention, NotBefore, Operation, Origin, Overflow, QueueState, Receiver,
+    RoomKeyFormat, SessionFrame, SettingsPatch,
 };
 use conclave_types::limits::SLOTS;
 use conclave_types::{
     AddedClocks, AttachmentNumber, DeliveryId, DocumentPath, ParticipantName, ProjectId, QueueName, RequiredClock,
-    Revision, RoomName, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp, UpdateClocks, YjsClient,
+    Revision, RoomKeyNumber, RoomName, RoomNumber, RoomUid, Sequence, SessionId, Slot, Timestamp, UpdateClocks,
+    YjsClient,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::option;
@@ -341,6 +344,32 @@ fn any_key_value_operation() -> impl Strategy<Value = Operation> {
     ]
 }
 
+fn any_secret_operation() -> impl Strategy<Value = Operation> {
+    let name = || "[a-zä/ ]{1,40}".prop_map(|text| text.parse::<conclave_types::EntryKey>().expect("a valid name"));
+    let version = || option::of(prop_oneof![Just(0), any::<u64>()].prop_map(Revision));
+    prop_oneof![
+        (uid(), name(), participant(), payload(), version()).prop_map(|(room, name, writer, value, if_version)| {
+            PutSecret { room, name, writer, value: EncryptedSecret(value), if_version }.into()
+        }),
+        (uid(), name(), version()).prop_map(|(room, name, if_version)| DeleteSecret { room, name, if_version }.into()),
+    ]
+}
+
+fn any_room_key_operation() -> impl Strategy<Value = Operation> {
+    const TEXT: &str = "[a-z_]{0,16}";
+    let number = || any::<u32>().prop_map(RoomKeyNumber);
+    let format = (TEXT, any::<bool>()).prop_map(|(prefix, short)| RoomKeyFormat { prefix, short });
+    let invite = (TEXT, any::<u64>()).prop_map(|(prefix, ttl_ms)| InviteSettings { prefix, ttl_ms });
+    prop_oneof![
+        (uid(), participant(), TEXT, vec(TEXT, 0..4), format, any::<(Option<u64>, bool)>(), option::of(invite))
+            .prop_map(|(room, participant, role, scopes, format, (ttl_ms, replace), invite)| {
+                CreateRoomKey { room, participant, role, scopes, format, ttl_ms, replace, invite }.into()
+            }),
+        (uid(), number()).prop_map(|(room, number)| RedeemInvite { room, number }.into()),
+        (uid(), number()).prop_map(|(room, number)| RevokeRoomKey { room, number }.into()),
+    ]
+}
+
 fn commit_condition() -> impl Strategy<Value = CommitCondition> {
     let number = || prop_oneof![Just(0), any::<u64>()];
     let revision = || number().prop_map(Revision);
@@ -374,7 +403,9 @@ pub fn operation_other_than_commit() -> impl Strategy<Value = Operation> {
         any_queue_operation(),
         any_queue_maintenance_operation(),
         any_document_operation(),
-        any_key_value_operation()
+        any_key_value_operation(),
+        any_secret_operation(),
+        any_room_key_operation(),
     ]
     .boxed()
 }

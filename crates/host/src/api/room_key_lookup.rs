@@ -1,0 +1,92 @@
+//! Implements `RoomKeyLookupService`, through which gateways learn what room keys allow.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use conclave_proto::internal::v1::room_key_lookup_service_server::RoomKeyLookupService;
+use conclave_proto::internal::v1::{LookUpRoomKeysRequest, LookUpRoomKeysResponse, RoomKeyAddress, RoomKeyGrant};
+use conclave_room::read::{self, RoomKeyView};
+use conclave_room::{RoomKeyState, RoomState, TableError};
+use conclave_types::limits::{MAX_ROOM_KEY_LOOKUPS, SLOTS};
+use conclave_types::{ProjectId, RoomKeyNumber, RoomName, RoomNumber, RoomUid, ShardId, Slot};
+use tonic::{Request, Response, Status};
+
+use super::calls::PublicApi;
+use crate::faults::Fault;
+use crate::shard::{Shard, broken};
+
+#[tonic::async_trait]
+impl RoomKeyLookupService for PublicApi {
+    async fn look_up_room_keys(
+        &self,
+        request: Request<LookUpRoomKeysRequest>,
+    ) -> Result<Response<LookUpRoomKeysResponse>, Status> {
+        self.serving.claims(request.metadata())?;
+        let wanted = parse_addresses(&request.get_ref().keys)?;
+        let shard = self.serving.shard(only_shard(&wanted, self.serving.shard_count()?)?)?;
+        shard.leading()?;
+        shard.read_barrier().await?;
+        Ok(Response::new(LookUpRoomKeysResponse { keys: read_grants(&shard, &wanted).map_err(broken)? }))
+    }
+}
+
+fn parse_addresses(addresses: &[RoomKeyAddress]) -> Result<Vec<(RoomUid, RoomKeyNumber)>, Fault> {
+    if addresses.len() > MAX_ROOM_KEY_LOOKUPS {
+        return Err(Fault::too_large("keys", MAX_ROOM_KEY_LOOKUPS, addresses.len()));
+    }
+    let parse = |address: &RoomKeyAddress| {
+        let slot = u16::try_from(address.slot).ok().filter(|slot| *slot < SLOTS);
+        let slot = slot.ok_or_else(|| Fault::field_invalid("keys.slot", "must be below 16,384"))?;
+        Ok((RoomUid { slot: Slot(slot), number: RoomNumber(address.room_number) }, RoomKeyNumber(address.key_number)))
+    };
+    addresses.iter().map(parse).collect()
+}
+
+/// Returns the shard to which all the keys belong.
+fn only_shard(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -> Result<ShardId, Fault> {
+    let mut shards = wanted.iter().map(|(room, _)| conclave_placement::shard_of(room.slot, shard_count));
+    match shards.next() {
+        Some(first) if shards.all(|shard| shard == first) => Ok(first),
+        _ => Err(Fault::field_invalid("keys", "must hold at least 1 key, and only keys of one shard")),
+    }
+}
+
+fn read_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
+    let (tables, group) = (shard.snapshot_tables(), shard.group_id());
+    // Read each room once, because its names are stored with up to half a mebibyte of metadata.
+    let mut names_of_rooms = BTreeMap::new();
+    let mut grants = Vec::with_capacity(wanted.len());
+    for &(room, number) in wanted {
+        let names = match names_of_rooms.entry(room) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => {
+                let record = read::room(&tables, group, room)?.filter(|record| record.state == RoomState::Active);
+                unknown.insert(record.map(|record| (record.project, record.name)))
+            }
+        };
+        let found = match names {
+            Some((project, name)) => read::room_key(&tables, group, room, number)?.map(|key| grant(project, name, key)),
+            None => None,
+        };
+        grants.push(found.unwrap_or_default());
+    }
+    Ok(grants)
+}
+
+fn grant(project: &ProjectId, room: &RoomName, RoomKeyView { key, scopes, .. }: RoomKeyView) -> RoomKeyGrant {
+    let (expire_time, invite_expire_time) = match key.state {
+        RoomKeyState::Invited { invite_expire_time, .. } => (None, Some(invite_expire_time)),
+        RoomKeyState::Active { expire_time, invite_expire_time } => (expire_time, invite_expire_time),
+    };
+    RoomKeyGrant {
+        found: true,
+        project: project.to_string(),
+        room: room.to_string(),
+        participant: key.participant.to_string(),
+        role: key.role,
+        scopes,
+        expires_ms: expire_time.map_or(0, |time| time.0),
+        awaits_invite: matches!(key.state, RoomKeyState::Invited { .. }),
+        invite_expires_ms: invite_expire_time.map_or(0, |time| time.0),
+    }
+}

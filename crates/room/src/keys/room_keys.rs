@@ -1,0 +1,33 @@
+//! Builds the storage keys of the records of room keys, which are credentials for one room.
+
+use std::ops::Range;
+
+use conclave_types::{RoomKeyNumber, RoomUid};
+
+use super::{Keys, Tag, key_after};
+use crate::TableError;
+use crate::codec::damaged;
+
+impl Keys {
+    pub fn room_key_counts(&self, room: RoomUid) -> Vec<u8> {
+        self.room(room, Tag::RoomKeyCounts, 0)
+    }
+
+    pub fn room_key(&self, room: RoomUid, number: RoomKeyNumber) -> Vec<u8> {
+        [&self.room(room, Tag::RoomKey, 0)[..], &number.0.to_be_bytes()].concat()
+    }
+
+    /// Returns the range of the room keys with numbers above `after`.
+    pub fn room_keys_after(&self, room: RoomUid, after: RoomKeyNumber) -> Range<Vec<u8>> {
+        key_after(self.room_key(room, after))..self.room_key_range_with_tag(room, Tag::RoomKey).end
+    }
+
+    pub fn room_key_scopes(&self, room: RoomUid, number: RoomKeyNumber) -> Vec<u8> {
+        [&self.room(room, Tag::RoomKeyScopes, 0)[..], &number.0.to_be_bytes()].concat()
+    }
+
+    pub fn parse_room_key_number(&self, key: &[u8]) -> Result<RoomKeyNumber, TableError> {
+        let number = self.parse_room_data(key)?.1.try_into().map_err(|_| damaged("room key", "key"))?;
+        Ok(RoomKeyNumber(u32::from_be_bytes(number)))
+    }
+}

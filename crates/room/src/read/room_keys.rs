@@ -1,0 +1,58 @@
+//! Reads room keys. The caller must check, in the same view of the tables, that the room is not deleted.
+
+use conclave_types::{GroupId, RoomKeyNumber, RoomUid, Timestamp};
+
+use crate::codec::{Record, damaged};
+use crate::keys::Keys;
+use crate::room_key::RoomKeyScopes;
+use crate::state::load;
+use crate::{RoomKey, TableError, TableReads};
+
+/// A room key with its number and permissions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoomKeyView {
+    pub number: RoomKeyNumber,
+    pub key: RoomKey,
+    pub scopes: Vec<String>,
+}
+
+/// Returns a stored key, even if it has expired.
+pub fn room_key(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    number: RoomKeyNumber,
+) -> Result<Option<RoomKeyView>, TableError> {
+    let keys = Keys::new(group);
+    let key = load(reads, &keys.room_key(room, number))?;
+    key.map(|key| with_scopes(reads, &keys, room, number, key)).transpose()
+}
+
+/// Returns up to `limit` keys that have numbers above `after` and have not expired at `now`, oldest first.
+pub fn unexpired_room_keys(
+    reads: &(impl TableReads + ?Sized),
+    group: GroupId,
+    room: RoomUid,
+    after: RoomKeyNumber,
+    now: Timestamp,
+    limit: usize,
+) -> Result<Vec<RoomKeyView>, TableError> {
+    let keys = Keys::new(group);
+    crate::room_key::after(reads, keys, room, after)
+        .filter(|stored| !stored.as_ref().is_ok_and(|(_, key)| key.is_expired_at(now)))
+        .take(limit)
+        .map(|stored| stored.and_then(|(number, key)| with_scopes(reads, &keys, room, number, key)))
+        .collect()
+}
+
+fn with_scopes(
+    reads: &(impl TableReads + ?Sized),
+    keys: &Keys,
+    room: RoomUid,
+    number: RoomKeyNumber,
+    key: RoomKey,
+) -> Result<RoomKeyView, TableError> {
+    let scopes = load(reads, &keys.room_key_scopes(room, number))?;
+    let RoomKeyScopes(scopes) = scopes.ok_or_else(|| damaged(RoomKeyScopes::NAME, "missing"))?;
+    Ok(RoomKeyView { number, key, scopes })
+}

@@ -1,0 +1,91 @@
+//! Creates a room key, which is valid at once or after its invite is redeemed.
+
+use conclave_types::limits::MAX_ROOM_KEYS;
+use conclave_types::{ParticipantName, RoomKeyNumber, RoomUid};
+
+use super::{RoomKey, RoomKeyCounts, RoomKeyFormat, RoomKeyScopes, RoomKeyState};
+use crate::codec::Record;
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, Refusal, TableError};
+
+/// Creates a key with the room's next number.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CreateRoomKey {
+    pub room: RoomUid,
+    pub participant: ParticipantName,
+    pub role: String,
+    pub scopes: Vec<String>,
+    pub format: RoomKeyFormat,
+    /// The key's lifetime; `None` if the key does not expire.
+    pub ttl_ms: Option<u64>,
+    /// True to delete the participant's other keys that have the same prefix.
+    pub replace: bool,
+    pub invite: Option<InviteSettings>,
+}
+
+/// The invite that the creator of a key gets instead of the key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InviteSettings {
+    pub prefix: String,
+    /// The time in which the invite can be redeemed.
+    pub ttl_ms: u64,
+}
+
+impl Apply for CreateRoomKey {
+    /// The participant is part of the target, so that a reused request id never returns another participant's key.
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.participant.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        /// Bytes of the field number and length before each scope in the log.
+        const SCOPE_HEADER_BYTES: usize = 3;
+        self.scopes.iter().map(|scope| SCOPE_HEADER_BYTES + scope.len()).sum()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        state.active_room(self.room)?.ok_or(Refusal::RoomNotFound)?;
+        let mut counts = RoomKeyCounts::load(state, self.room)?;
+        for number in self.keys_to_delete(state, counts)? {
+            counts.delete_key(state, self.room, number);
+        }
+        if counts.stored as usize >= MAX_ROOM_KEYS || counts.created >= RoomKeyNumber::MAX.0 {
+            return Err(Refusal::RoomKeyLimit.into());
+        }
+        let CreateRoomKey { room, participant, role, scopes, format, ttl_ms, invite, .. } = self;
+        let (number, now) = (RoomKeyNumber(counts.created + 1), state.clock());
+        RoomKeyCounts { created: number.0, stored: counts.stored + 1 }.store(state, room);
+        let key_state = match &invite {
+            Some(invite) => RoomKeyState::Invited { invite_expire_time: now.plus_ms(invite.ttl_ms), ttl_ms },
+            None => RoomKeyState::Active { expire_time: ttl_ms.map(|ms| now.plus_ms(ms)), invite_expire_time: None },
+        };
+        let key = RoomKey { participant, role, format, create_time: now, state: key_state };
+        state.overlay.put(state.keys.room_key(room, number), key.encode());
+        state.overlay.put(state.keys.room_key_scopes(room, number), RoomKeyScopes(scopes).encode());
+        let revision = state.next_revision(room)?;
+        let is_invite = invite.is_some();
+        let format = invite.map_or(key.format, |invite| RoomKeyFormat { prefix: invite.prefix, short: false });
+        Ok(Outcome::RoomKeyIssued { revision, number, is_invite, format })
+    }
+}
+
+impl CreateRoomKey {
+    /// Returns the keys that the new key replaces. If the room is full, also returns all expired keys.
+    fn keys_to_delete(&self, state: &State<'_>, counts: RoomKeyCounts) -> Result<Vec<RoomKeyNumber>, TableError> {
+        let is_full = counts.stored as usize >= MAX_ROOM_KEYS;
+        let mut numbers = Vec::new();
+        if !is_full && !self.replace {
+            return Ok(numbers);
+        }
+        for stored in super::after(&state.overlay, state.keys, self.room, RoomKeyNumber(0)) {
+            let (number, key) = stored?;
+            let is_replaced =
+                self.replace && key.participant == self.participant && key.format.prefix == self.format.prefix;
+            if is_replaced || (is_full && key.is_expired_at(state.clock())) {
+                numbers.push(number);
+            }
+        }
+        Ok(numbers)
+    }
+}

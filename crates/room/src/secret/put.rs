@@ -1,0 +1,48 @@
+//! Creates a secret or replaces its value.
+
+use conclave_types::limits::MAX_SECRETS;
+use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid};
+
+use super::{EncryptedSecret, SecretCount, SecretDescription, find_for_change};
+use crate::codec::Record;
+use crate::state::State;
+use crate::transaction::{Apply, ApplyError, Target};
+use crate::{Outcome, Refusal};
+
+/// Stores an encrypted value under a name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PutSecret {
+    pub room: RoomUid,
+    pub name: EntryKey,
+    pub writer: ParticipantName,
+    pub value: EncryptedSecret,
+    /// The version that the secret must have; 0 if the secret must be absent.
+    pub if_version: Option<Revision>,
+}
+
+impl Apply for PutSecret {
+    /// The value is not part of the target, because the leader encrypts each retry to different bytes.
+    fn target(&self) -> Target<'_> {
+        Target::Child(self.room, self.name.as_bytes())
+    }
+
+    fn payload_bytes(&self) -> usize {
+        self.name.as_bytes().len() + self.value.0.len()
+    }
+
+    fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
+        let PutSecret { room, name, writer, value, if_version } = self;
+        if find_for_change(state, room, &name, if_version)?.is_none() {
+            let SecretCount(count) = SecretCount::load(state, room)?;
+            if count as usize >= MAX_SECRETS {
+                return Err(Refusal::SecretLimit.into());
+            }
+            SecretCount(count + 1).store(state, room);
+        }
+        let revision = state.next_revision(room)?;
+        let description = SecretDescription { version: revision, update_time: state.clock(), updated_by: writer };
+        state.overlay.put(state.keys.secret_description(room, &name), description.encode());
+        state.overlay.put(state.keys.secret_value(room, &name), value.encode());
+        Ok(Outcome::SecretPut { revision })
+    }
+}

@@ -1,0 +1,177 @@
+//! Tests room keys and invites.
+
+use conclave_types::limits::MAX_ROOM_KEYS;
+use conclave_types::{Revision, RoomKeyNumber, Timestamp};
+
+use super::harness::*;
+use crate::keys::Keys;
+use crate::operation::{CreateRoomKey, RedeemInvite, RevokeRoomKey};
+use crate::{InviteSettings, Operation, Outcome, Refusal, RoomKeyFormat, RoomKeyState, Tables, read};
+
+const INVITE_TTL_MS: u64 = 1_000;
+
+fn key_for(participant: &str, prefix: &str) -> CreateRoomKey {
+    CreateRoomKey {
+        room: ROOM,
+        participant: participant.parse().unwrap(),
+        role: "agent".into(),
+        scopes: vec!["sync".into()],
+        format: RoomKeyFormat { prefix: prefix.into(), short: true },
+        ttl_ms: None,
+        replace: false,
+        invite: None,
+    }
+}
+
+fn invite_for(participant: &str) -> CreateRoomKey {
+    let invite = Some(InviteSettings { prefix: "inv_".into(), ttl_ms: INVITE_TTL_MS });
+    CreateRoomKey { invite, ..key_for(participant, "rk_") }
+}
+
+fn redeem(number: u32) -> Operation {
+    RedeemInvite { room: ROOM, number: RoomKeyNumber(number) }.into()
+}
+
+fn revoke(number: u32) -> Operation {
+    RevokeRoomKey { room: ROOM, number: RoomKeyNumber(number) }.into()
+}
+
+/// Creates a key that the room must accept, and returns its number.
+fn create(shard: &mut Shard, key: CreateRoomKey) -> u32 {
+    match shard.run(Operation::from(key)) {
+        Outcome::RoomKeyIssued { number, .. } => number.0,
+        other => panic!("no key was issued: {other:?}"),
+    }
+}
+
+fn issued(revision: u64, number: u32, is_invite: bool) -> Outcome {
+    let format = RoomKeyFormat { prefix: if is_invite { "inv_" } else { "rk_" }.into(), short: !is_invite };
+    Outcome::RoomKeyIssued { revision: Revision(revision), number: RoomKeyNumber(number), is_invite, format }
+}
+
+fn state_of(shard: &Shard, number: u32) -> Option<RoomKeyState> {
+    read::room_key(&shard.tables, GROUP, ROOM, RoomKeyNumber(number)).unwrap().map(|view| view.key.state)
+}
+
+fn listed(shard: &Shard) -> Vec<u32> {
+    let now = Timestamp(shard.now);
+    let views = read::unexpired_room_keys(&shard.tables, GROUP, ROOM, RoomKeyNumber(0), now, usize::MAX).unwrap();
+    views.iter().map(|view| view.number.0).collect()
+}
+
+#[test]
+fn number_of_a_revoked_key_is_not_issued_again_and_no_effect_is_emitted() {
+    let mut shard = Shard::with_room();
+    let operations = [key_for("bob", "rk_").into(), revoke(1), revoke(1), key_for("bob", "rk_").into()];
+    let applied = shard.entry(operations.map(Into::into).into());
+    let revoked = |existed| Outcome::RoomKeyRevoked { revision: Revision(3), existed };
+    assert_eq!(applied.outcomes, [issued(2, 1, false), revoked(true), revoked(false), issued(4, 2, false)]);
+    assert_eq!((applied.effects, listed(&shard)), (vec![], vec![2]));
+}
+
+#[test]
+fn invite_is_redeemed_once_and_the_lifetime_of_its_key_counts_from_then() {
+    let mut shard = Shard::with_room();
+    let invite = CreateRoomKey { ttl_ms: Some(MINUTE), ..invite_for("bob") };
+    assert_eq!(shard.run(Operation::from(invite)), issued(2, 1, true));
+    shard.wait(INVITE_TTL_MS - 1);
+    let applied = shard.entry(vec![redeem(1).into(), redeem(1).into()]);
+    assert_eq!(applied.outcomes, [issued(3, 1, false), Outcome::Refused(Refusal::InviteUsed)]);
+    let expected = RoomKeyState::Active {
+        expire_time: Some(Timestamp(shard.now + MINUTE)),
+        invite_expire_time: Some(Timestamp(START + INVITE_TTL_MS)),
+    };
+    assert_eq!(state_of(&shard, 1), Some(expected));
+}
+
+#[test]
+fn expired_revoked_or_absent_invite_is_not_found() {
+    let mut shard = Shard::with_room();
+    let expired = create(&mut shard, invite_for("bob"));
+    let redeemed_and_expired = create(&mut shard, invite_for("bob"));
+    shard.run(redeem(redeemed_and_expired));
+    shard.wait(INVITE_TTL_MS);
+    let revoked = create(&mut shard, invite_for("bob"));
+    shard.run(revoke(revoked));
+    let never_invited = create(&mut shard, key_for("bob", "rk_"));
+    for number in [expired, redeemed_and_expired, revoked, never_invited, 99] {
+        assert_eq!(shard.run(redeem(number)), Outcome::Refused(Refusal::InviteNotFound), "{number}");
+    }
+    assert_eq!(listed(&shard), [redeemed_and_expired, never_invited]);
+}
+
+#[test]
+fn reused_request_id_returns_neither_another_participants_key_nor_another_invites_key() {
+    let mut shard = Shard::with_room();
+    let reused = Outcome::Refused(Refusal::RequestIdReused);
+    assert_eq!(shard.run(request("create", invite_for("bob").into())), issued(2, 1, true));
+    assert_eq!(shard.run(request("create", key_for("bob", "other_").into())), issued(2, 1, true));
+    assert_eq!(shard.run(request("create", invite_for("eve").into())), reused);
+    assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
+    assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
+    let other = create(&mut shard, invite_for("bob"));
+    assert_eq!(shard.run(request("redeem", redeem(other))), reused);
+}
+
+#[test]
+fn replace_deletes_only_the_participants_keys_and_invites_with_the_same_prefix() {
+    let mut shard = Shard::with_room();
+    for key in [key_for("bob", "rk_"), invite_for("bob"), key_for("bob", "view_"), key_for("eve", "rk_")] {
+        create(&mut shard, key);
+    }
+    create(&mut shard, CreateRoomKey { replace: true, ..key_for("bob", "rk_") });
+    assert_eq!(listed(&shard), [3, 4, 5]);
+}
+
+#[test]
+fn full_room_accepts_a_key_only_in_place_of_a_replaced_revoked_or_expired_one() {
+    let mut shard = Shard::with_room();
+    let expiring_key = create(&mut shard, CreateRoomKey { ttl_ms: Some(INVITE_TTL_MS), ..key_for("bob", "rk_") });
+    let expiring_invite = create(&mut shard, invite_for("bob"));
+    shard.entry((2..MAX_ROOM_KEYS).map(|index| Operation::from(key_for(&index.to_string(), "rk_")).into()).collect());
+    let (one_more, full) = (Operation::from(key_for("eve", "rk_")), Outcome::Refused(Refusal::RoomKeyLimit));
+    assert_eq!(shard.run(one_more.clone()), full);
+    assert!(shard.count_reads_of_command(one_more.clone()) < MAX_ROOM_KEYS + 10, "the scan reads no scopes");
+
+    let replacement = create(&mut shard, CreateRoomKey { replace: true, ..key_for("7", "rk_") });
+    shard.run(revoke(replacement));
+    create(&mut shard, key_for("eve", "rk_"));
+    assert_eq!(shard.run(one_more.clone()), full);
+
+    shard.wait(INVITE_TTL_MS);
+    create(&mut shard, key_for("eve", "rk_"));
+    create(&mut shard, key_for("eve", "rk_"));
+    assert_eq!([state_of(&shard, expiring_key), state_of(&shard, expiring_invite)], [None, None]);
+    assert_eq!((shard.run(one_more), listed(&shard).len()), (full, MAX_ROOM_KEYS));
+}
+
+#[test]
+fn expired_key_stays_stored_but_unlisted_while_the_room_has_space() {
+    let mut shard = Shard::with_room();
+    let expired = create(&mut shard, CreateRoomKey { ttl_ms: Some(1), ..key_for("bob", "rk_") });
+    shard.wait(1);
+    let newer = create(&mut shard, key_for("eve", "rk_"));
+    assert!(state_of(&shard, expired).is_some());
+    assert_eq!(listed(&shard), [newer]);
+}
+
+#[test]
+fn room_that_has_issued_the_highest_number_refuses_new_keys() {
+    let mut shard = Shard::with_room();
+    // The record says that 2^31 - 2 keys were created, and that none is stored.
+    shard.tables.put(Keys::new(GROUP).room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
+    assert_eq!(create(&mut shard, key_for("bob", "rk_")), RoomKeyNumber::MAX.0);
+    assert_eq!(shard.run(Operation::from(key_for("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));
+}
+
+#[test]
+fn deleted_room_refuses_writes_and_loses_its_keys() {
+    let mut shard = Shard::with_room();
+    create(&mut shard, invite_for("bob"));
+    shard.run(delete_room());
+    for operation in [key_for("bob", "rk_").into(), redeem(1), revoke(1)] {
+        assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
+    }
+    shard.advance();
+    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+}

@@ -1,0 +1,110 @@
+//! Tests a room's secrets.
+
+use conclave_types::limits::MAX_SECRETS;
+use conclave_types::{Revision, Timestamp};
+
+use super::harness::*;
+use crate::keys::Keys;
+use crate::operation::{DeleteSecret, PutSecret};
+use crate::{EncryptedSecret, Operation, Outcome, Refusal, SecretDescription, read};
+
+fn put_secret(name: &str, value: &'static str, if_version: Option<u64>) -> Operation {
+    let (name, writer) = (name.parse().unwrap(), "ann".parse().unwrap());
+    let (value, if_version) = (EncryptedSecret(value.into()), if_version.map(Revision));
+    PutSecret { room: ROOM, name, writer, value, if_version }.into()
+}
+
+fn delete_secret(name: &str, if_version: Option<u64>) -> Operation {
+    DeleteSecret { room: ROOM, name: name.parse().unwrap(), if_version: if_version.map(Revision) }.into()
+}
+
+fn stored(shard: &Shard, name: &str) -> Option<(SecretDescription, EncryptedSecret)> {
+    read::secret(&shard.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap()
+}
+
+fn put_at(revision: u64) -> Outcome {
+    Outcome::SecretPut { revision: Revision(revision) }
+}
+
+fn deleted_at(revision: u64, existed: bool) -> Outcome {
+    Outcome::SecretDeleted { revision: Revision(revision), existed }
+}
+
+#[test]
+fn each_write_takes_a_new_version_and_emits_no_effect() {
+    let mut shard = Shard::with_room();
+    let operations =
+        [put_secret("a", "1", None), delete_secret("a", None), delete_secret("a", None), put_secret("a", "2", None)];
+    let applied = shard.entry(operations.map(Into::into).into());
+    assert_eq!(applied.outcomes, [put_at(2), deleted_at(3, true), deleted_at(3, false), put_at(4)]);
+    assert_eq!(applied.effects, []);
+    let description =
+        SecretDescription { version: Revision(4), update_time: Timestamp(START), updated_by: "ann".parse().unwrap() };
+    assert_eq!(stored(&shard, "a"), Some((description, EncryptedSecret("2".into()))));
+}
+
+#[test]
+fn write_with_another_version_is_refused_with_the_present_version() {
+    let mut shard = Shard::with_room();
+    let differs = |version| Outcome::Refused(Refusal::SecretDiffers { version: Revision(version) });
+    for (operation, outcome) in [
+        (put_secret("a", "1", Some(1)), differs(0)),
+        (delete_secret("a", Some(1)), differs(0)),
+        (delete_secret("a", Some(0)), deleted_at(1, false)),
+        (put_secret("a", "1", Some(0)), put_at(2)),
+        (put_secret("a", "2", Some(0)), differs(2)),
+        (put_secret("a", "2", Some(2)), put_at(3)),
+        (delete_secret("a", Some(2)), differs(3)),
+        (delete_secret("a", Some(3)), deleted_at(4, true)),
+    ] {
+        assert_eq!(shard.run(operation.clone()), outcome, "{operation:?}");
+    }
+}
+
+#[test]
+fn retry_with_other_encrypted_bytes_gets_the_first_outcome() {
+    let mut shard = Shard::with_room();
+    assert_eq!(shard.run(request("id", put_secret("a", "first nonce", Some(0)))), put_at(2));
+    assert_eq!(shard.run(request("id", put_secret("a", "second nonce", Some(0)))), put_at(2));
+    assert_eq!(stored(&shard, "a").unwrap().1, EncryptedSecret("first nonce".into()));
+    assert_eq!(shard.run(request("id", put_secret("b", "1", None))), Outcome::Refused(Refusal::RequestIdReused));
+}
+
+#[test]
+fn deleted_secret_leaves_its_value_in_no_record() {
+    let mut shard = Shard::with_room();
+    let copies = |shard: &Shard| {
+        shard.tables.dump().values().filter(|value| value.windows(7).any(|part| part == b"hunter2")).count()
+    };
+    shard.run(request("id", put_secret("a", "hunter2", None)));
+    assert_eq!(copies(&shard), 1);
+    shard.run(delete_secret("a", None));
+    assert_eq!(copies(&shard), 0);
+}
+
+#[test]
+fn full_room_refuses_only_new_secrets_and_lists_them_without_reading_values() {
+    let mut shard = Shard::with_room();
+    shard.entry((0..MAX_SECRETS).rev().map(|index| put_secret(&format!("{index:04}"), "1", None).into()).collect());
+    assert_eq!(shard.run(put_secret("new", "1", None)), Outcome::Refused(Refusal::SecretLimit));
+    assert!(matches!(shard.run(put_secret("0007", "2", None)), Outcome::SecretPut { .. }));
+    shard.run(delete_secret("0007", None));
+    assert!(matches!(shard.run(put_secret("new", "1", None)), Outcome::SecretPut { .. }));
+    let records_read = shard.count_reads_of(|tables| {
+        let listed = read::secrets(tables, GROUP, ROOM).unwrap();
+        assert!(listed.len() == MAX_SECRETS && listed.is_sorted_by_key(|(name, _)| name.clone()));
+    });
+    assert_eq!(records_read, MAX_SECRETS);
+}
+
+#[test]
+fn deleted_room_refuses_writes_and_loses_its_secrets() {
+    let mut shard = Shard::with_room();
+    shard.run(put_secret("a", "1", None));
+    shard.run(delete_room());
+    for operation in [put_secret("a", "2", None), delete_secret("a", None)] {
+        assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
+    }
+    shard.advance();
+    assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
+}
