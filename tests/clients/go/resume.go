@@ -6,11 +6,16 @@ package main
 // their order.
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"iter"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +26,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
@@ -32,7 +38,6 @@ var lost = []codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.Cancele
 const (
 	// Call timeout: longer than the ten seconds that the gateway spends looking for a new leader.
 	answeredWithin = 12 * time.Second
-	giveUpAfter    = 30 * time.Second
 	pingAfter      = 15 * time.Second
 	silentFor      = 45 * time.Second
 	// Capacity of the outgoing channel: more than the maximum number of unanswered frames in a session.
@@ -41,6 +46,9 @@ const (
 	// block replies.
 	eventsInLine = 1024
 )
+
+// giveUpAfter is the time limit for retries.
+var giveUpAfter = time.Duration(must(strconv.Atoi(cmp.Or(os.Getenv("CONCLAVE_RETRY_SECONDS"), "30")))) * time.Second
 
 // patience is the backoff state for the retries since the cluster last responded.
 type patience struct {
@@ -78,14 +86,32 @@ func (t token) GetRequestMetadata(context.Context, ...string) (map[string]string
 
 func (token) RequireTransportSecurity() bool { return false }
 
+// tlsCredentials reads the files that the CONCLAVE_TLS_ variables name. Without a CA file, Go trusts the system's CAs.
+// Only some gateways ask for a client certificate.
+func tlsCredentials() credentials.TransportCredentials {
+	config := new(tls.Config)
+	if ca := os.Getenv("CONCLAVE_TLS_CA"); ca != "" {
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(ca)))
+	}
+	if cert := os.Getenv("CONCLAVE_TLS_CERT"); cert != "" {
+		config.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(cert, os.Getenv("CONCLAVE_TLS_KEY")))}
+	}
+	return credentials.NewTLS(config)
+}
+
 func connect(address, participant string) (*grpc.ClientConn, error) {
+	target, security := strings.TrimPrefix(address, "http://"), insecure.NewCredentials()
+	if rest, isTLS := strings.CutPrefix(address, "https://"); isTLS {
+		target, security = rest, tlsCredentials()
+	}
 	// gRPC reconnects automatically, but by default waits up to two minutes between attempts.
 	pauses := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 	// If a gateway's machine fails, its connections stay open. Keepalive pings detect the failure.
 	pings := keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}
 	return grpc.NewClient(
-		strings.TrimPrefix(address, "http://"),
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		target,
+		grpc.WithTransportCredentials(security),
 		grpc.WithPerRPCCredentials(token(participant)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: 5 * time.Second}),
 		grpc.WithKeepaliveParams(pings),

@@ -3,6 +3,7 @@
 // `Cluster.ask` retries a call, and `Cluster.follow` resumes an event stream. A `Session` does both for many concurrent
 // requests and keeps their order.
 
+import { readFileSync } from "node:fs";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -23,7 +24,7 @@ const { ErrorInfo } = fromJSON({ nested: { ErrorInfo: { fields: errorInfoFields 
 const LOST = [status.UNAVAILABLE, status.DEADLINE_EXCEEDED, status.CANCELLED, status.INTERNAL, status.UNKNOWN];
 // Timeouts in milliseconds. The gateway itself spends up to ten seconds looking for a new leader.
 const ANSWERED_WITHIN = 12_000;
-const GIVE_UP_AFTER = 30_000;
+const GIVE_UP_AFTER = 1_000 * Number(process.env.CONCLAVE_RETRY_SECONDS ?? 30);
 const PING_EVERY = 15_000;
 const SILENT_FOR = 45_000;
 
@@ -49,11 +50,19 @@ class Patience {
 
   /** Waits before the next attempt. Throws the error if it is not transient or the retry deadline has passed. */
   async wait(error) {
-    if (!LOST.includes(error.code) || Date.now() > this.until) throw error;
+    if (!LOST.includes(error.code) || Date.now() >= this.until) throw error;
     // Add jitter, because other clients were disconnected at the same time.
     await sleep(this.pause * (0.5 + Math.random()));
     this.pause = Math.min(this.pause * 2, 1_000);
   }
+}
+
+/** Returns TLS credentials for an `https://` address, and plain text for any other address. */
+function credentialsFor(address) {
+  if (!address.startsWith("https://")) return credentials.createInsecure();
+  const pem = (variable) => (process.env[variable] ? readFileSync(process.env[variable]) : null);
+  // Without a CA file, gRPC trusts the public CAs. Only some gateways ask for a client certificate.
+  return credentials.createSsl(pem("CONCLAVE_TLS_CA"), pem("CONCLAVE_TLS_KEY"), pem("CONCLAVE_TLS_CERT"));
 }
 
 /** A connection to a gateway, with a token. */
@@ -67,7 +76,8 @@ export class Cluster {
       "grpc.keepalive_time_ms": 10_000,
       "grpc.keepalive_timeout_ms": 5_000,
     };
-    const service = (name) => new v1[name](address.replace("http://", ""), credentials.createInsecure(), options);
+    const security = credentialsFor(address);
+    const service = (name) => new v1[name](address.replace(/^https?:\/\//, ""), security, options);
     this.rooms = service("RoomService");
     this.queues = service("QueueService");
     this.messages = service("MessagingService");

@@ -5,8 +5,10 @@ requests and keeps their order.
 """
 
 import asyncio
+import os
 import random
 import time
+from pathlib import Path
 
 import grpc
 from google.rpc.error_details_pb2 import ErrorInfo
@@ -26,7 +28,7 @@ LOST = {
 }
 # Timeouts in seconds. The gateway itself spends up to ten seconds looking for a new leader.
 ANSWERED_WITHIN = 12
-GIVE_UP_AFTER = 30
+GIVE_UP_AFTER = int(os.environ.get("CONCLAVE_RETRY_SECONDS", "30"))
 PING_AFTER = 15
 SILENT_FOR = 45
 
@@ -40,6 +42,12 @@ def reason_of(error: grpc.aio.AioRpcError) -> str:
                 if detail.Unpack(info) and info.domain == "conclave":
                     return info.reason
     return ""
+
+
+def read_pem(variable: str) -> bytes | None:
+    """Reads the file that an environment variable names. Returns None if the variable is not set."""
+    path = os.environ.get(variable)
+    return Path(path).read_bytes() if path else None
 
 
 class Patience:
@@ -77,7 +85,14 @@ class Cluster:
             ("grpc.keepalive_timeout_ms", 5_000),
             ("grpc.http2.max_pings_without_data", 0),
         ]
-        self.channel = grpc.aio.insecure_channel(address.removeprefix("http://"), options)
+        if address.startswith("https://"):
+            # Without a CA file, gRPC trusts the public CAs. Only some gateways ask for a client certificate.
+            credentials = grpc.ssl_channel_credentials(
+                read_pem("CONCLAVE_TLS_CA"), read_pem("CONCLAVE_TLS_KEY"), read_pem("CONCLAVE_TLS_CERT")
+            )
+            self.channel = grpc.aio.secure_channel(address.removeprefix("https://"), credentials, options)
+        else:
+            self.channel = grpc.aio.insecure_channel(address.removeprefix("http://"), options)
         self.metadata = [("authorization", f"Bearer {token}")]
 
     async def ask(self, method, request):

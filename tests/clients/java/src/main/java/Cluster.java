@@ -8,12 +8,17 @@ import conclave.v1.MessagingServiceGrpc;
 import conclave.v1.MessagingServiceOuterClass.FollowMessagesRequest;
 import conclave.v1.QueueServiceGrpc;
 import conclave.v1.RoomServiceGrpc;
+import io.grpc.ChannelCredentials;
+import io.grpc.Grpc;
+import io.grpc.InsecureChannelCredentials;
 import io.grpc.ManagedChannel;
-import io.grpc.ManagedChannelBuilder;
 import io.grpc.Metadata;
 import io.grpc.StatusRuntimeException;
+import io.grpc.TlsChannelCredentials;
 import io.grpc.protobuf.StatusProto;
 import io.grpc.stub.MetadataUtils;
+import java.io.File;
+import java.io.IOException;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
@@ -27,17 +32,33 @@ final class Cluster {
 
   final ManagedChannel channel;
 
-  Cluster(String address, String token) {
+  Cluster(String address, String token) throws IOException {
     Metadata metadata = new Metadata();
     metadata.put(Metadata.Key.of("authorization", Metadata.ASCII_STRING_MARSHALLER), "Bearer " + token);
     channel =
-        ManagedChannelBuilder.forTarget(address.replace("http://", ""))
-            .usePlaintext()
+        Grpc.newChannelBuilder(address.replaceFirst("^https?://", ""), credentialsFor(address))
             // If a gateway's machine fails, its connections stay open. Keepalive pings detect the failure.
             .keepAliveTime(10, SECONDS)
             .keepAliveTimeout(5, SECONDS)
             .intercept(MetadataUtils.newAttachHeadersInterceptor(metadata))
             .build();
+  }
+
+  /** Returns TLS credentials for an `https://` address, and plain text for any other address. */
+  private static ChannelCredentials credentialsFor(String address) throws IOException {
+    if (!address.startsWith("https://")) {
+      return InsecureChannelCredentials.create();
+    }
+    var tls = TlsChannelCredentials.newBuilder();
+    // Without a CA file, Java trusts the public CAs.
+    if (System.getenv("CONCLAVE_TLS_CA") != null) {
+      tls.trustManager(new File(System.getenv("CONCLAVE_TLS_CA")));
+    }
+    // Only some gateways ask for a client certificate. The key must be in the format PKCS #8.
+    if (System.getenv("CONCLAVE_TLS_CERT") != null) {
+      tls.keyManager(new File(System.getenv("CONCLAVE_TLS_CERT")), new File(System.getenv("CONCLAVE_TLS_KEY")));
+    }
+    return tls.build();
   }
 
   RoomServiceGrpc.RoomServiceBlockingStub rooms() {

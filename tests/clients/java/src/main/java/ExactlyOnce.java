@@ -82,7 +82,7 @@ public final class ExactlyOnce {
     }
   }
 
-  public static void main(String[] arguments) {
+  public static void main(String[] arguments) throws Exception {
     String room = "rooms/" + arguments[0];
     Cluster cluster = new Cluster(System.getenv("CONCLAVE_ADDRESS"), System.getenv("CONCLAVE_TOKEN"));
     createRoomWithJobs(cluster, room);

@@ -17,6 +17,9 @@ final class Patience {
           Status.Code.INTERNAL,
           Status.Code.UNKNOWN);
 
+  private static final long GIVE_UP_AFTER_SECONDS =
+      Long.parseLong(System.getenv().getOrDefault("CONCLAVE_RETRY_SECONDS", "30"));
+
   private final ManagedChannel channel;
   private long pauseMillis;
   private long until;
@@ -28,7 +31,7 @@ final class Patience {
 
   void restart() {
     pauseMillis = 50;
-    until = System.nanoTime() + SECONDS.toNanos(30);
+    until = System.nanoTime() + SECONDS.toNanos(GIVE_UP_AFTER_SECONDS);
   }
 
   /** Waits before the next attempt. Throws the error if it is not transient or the retry deadline has passed. */
