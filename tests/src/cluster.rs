@@ -1,6 +1,8 @@
 //! A test cluster of real host and gateway processes on loopback. Tests can kill and restart each process.
 
-use std::net::TcpListener;
+mod tls;
+
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -8,13 +10,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Context, Result, bail, ensure};
 use conclave_client::Client;
-use conclave_cluster::{ClusterTable, TableClient};
+use conclave_cluster::{ClusterTable, MetaClient, TableClient};
 use conclave_proto::v1::{CreateRoomRequest, ErrorReason};
 use conclave_types::FeatureLevel;
 use conclave_workload::patience::{READY_WITHIN, eventually};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use self::tls::CallerTls;
 use crate::process::{Launch, Process};
 
 /// Cluster token shared by all nodes of a test cluster.
@@ -27,6 +30,7 @@ pub struct Cluster {
     gateway: Process,
     host_addresses: Vec<String>,
     gateway_address: String,
+    caller_tls: CallerTls,
 }
 
 /// An additional gateway of a test cluster.
@@ -116,7 +120,8 @@ impl Cluster {
             process(format!("host-{index}"), place, "host", &founding)
         };
         let hosts = hosts.into_iter().enumerate().map(host).collect();
-        let mut cluster = Cluster { binary, folder, hosts, gateway, host_addresses, gateway_address };
+        let caller_tls = CallerTls::default();
+        let mut cluster = Cluster { binary, folder, hosts, gateway, host_addresses, gateway_address, caller_tls };
         for host in &mut cluster.hosts {
             host.start()?;
         }
@@ -125,7 +130,8 @@ impl Cluster {
     }
 
     pub fn address(&self) -> String {
-        format!("http://{}", self.gateway_address)
+        let scheme = if self.caller_tls.to_gateway.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}", self.gateway_address)
     }
 
     pub fn hosts(&self) -> usize {
@@ -188,6 +194,13 @@ impl Cluster {
         self.gateway.start()
     }
 
+    /// Stops the gateway gracefully and restarts it with `binary`.
+    pub async fn restart_gateway_with_binary(&mut self, binary: &Path) -> Result<()> {
+        self.gateway.terminate().await?;
+        self.gateway.set_program("gateway", binary);
+        self.gateway.start()
+    }
+
     /// Starts an additional gateway on loopback. Dropping the returned handle kills the gateway.
     pub fn start_extra_gateway(&self) -> Result<Gateway> {
         self.start_extra_gateway_with_binary(&self.binary)
@@ -195,11 +208,21 @@ impl Cluster {
 
     /// Starts one more gateway, which runs `binary` instead of the production binary.
     pub fn start_extra_gateway_with_binary(&self, binary: &Path) -> Result<Gateway> {
+        self.launch_extra_gateway(binary, &[])
+    }
+
+    /// Starts one more gateway with additional flags. The returned address starts with `http://`, whatever the flags.
+    pub fn start_extra_gateway_with_flags(&self, flags: &[String]) -> Result<Gateway> {
+        self.launch_extra_gateway(&self.binary, flags)
+    }
+
+    fn launch_extra_gateway(&self, binary: &Path, flags: &[String]) -> Result<Gateway> {
         let address = free_address()?;
         let hosts = self.host_addresses.join(",");
         let binary = binary.display().to_string();
         let command = [&binary, "gateway", "--listen", &address, "--cluster-token", CLUSTER_TOKEN, "--hosts", &hosts];
-        let launch = Launch { command: command.map(str::to_owned).to_vec(), environment: Vec::new() };
+        let command = [&command.map(str::to_owned), flags].concat();
+        let launch = Launch { command, environment: self.caller_tls.operator_environment.clone() };
         let log = self.folder.path().join(format!("gateway-{address}.log"));
         let mut process = Process::new(format!("gateway at {address}"), launch, log);
         process.start()?;
@@ -209,6 +232,11 @@ impl Cluster {
     /// Sets or removes an environment variable of a host. Takes effect at the host's next start.
     pub fn set_host_environment(&mut self, index: usize, key: &str, value: Option<&str>) {
         self.hosts[index].set_environment(key, value);
+    }
+
+    /// Sets or removes an environment variable of the gateway. Takes effect at the gateway's next start.
+    pub fn set_gateway_environment(&mut self, key: &str, value: Option<&str>) {
+        self.gateway.set_environment(key, value);
     }
 
     pub fn is_host_running(&self, index: usize) -> bool {
@@ -225,6 +253,11 @@ impl Cluster {
         self.hosts[index].log()
     }
 
+    /// Returns the complete log of the gateway.
+    pub fn gateway_log(&self) -> String {
+        self.gateway.log()
+    }
+
     /// Returns the cluster's temporary folder, which holds the logs.
     pub fn folder(&self) -> &Path {
         self.folder.path()
@@ -232,7 +265,8 @@ impl Cluster {
 
     /// Runs the `conclave` command with the given arguments and returns its standard output.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
-        let output = Command::new(&self.binary).args(arguments).stdin(Stdio::null()).output()?;
+        let environment = self.caller_tls.operator_environment.clone();
+        let output = Command::new(&self.binary).args(arguments).envs(environment).stdin(Stdio::null()).output()?;
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "conclave {}: {errors}", arguments.join(" "));
         Ok(String::from_utf8(output.stdout)?)
@@ -275,10 +309,7 @@ impl Cluster {
     /// Connects a client and creates `room`, which proves that the cluster serves requests.
     pub async fn client_with_room(&self, participant: &str, room: &str) -> Result<Client> {
         let token = self.token(participant).await?;
-        let client = eventually("a connection", || async {
-            Client::connect(&self.address(), &token).await.map_err(anyhow::Error::from)
-        })
-        .await?;
+        let client = eventually("a connection", || self.connect(&token)).await?;
         eventually("a room", || async {
             let request = CreateRoomRequest { name: format!("rooms/{room}"), ..Default::default() };
             match client.create_room(request).await {
@@ -318,7 +349,8 @@ impl Cluster {
 
     /// Reads the cluster table (nodes, shard map, projects and signing keys). Authenticates with the cluster token.
     pub async fn table(&self) -> Result<Arc<ClusterTable>> {
-        let client = TableClient::start(self.host_addresses.clone(), CLUSTER_TOKEN.parse()?);
+        let meta_client = MetaClient::over(self.network_to_hosts().clone(), CLUSTER_TOKEN.parse()?);
+        let client = TableClient::start_with_meta_client(self.host_addresses.clone(), meta_client);
         let mut watch = client.table();
         let table = tokio::time::timeout(READY_WITHIN, watch.wait_for(Option::is_some)).await;
         let table = table.context("no table in time")??.clone().context("the table went away")?;
@@ -383,12 +415,16 @@ impl Cluster {
 const PORTS: std::ops::Range<u32> = 10_000..32_000;
 
 pub fn free_address() -> Result<String> {
+    free_address_on(Ipv4Addr::LOCALHOST)
+}
+
+fn free_address_on(ip: Ipv4Addr) -> Result<String> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     for _ in PORTS {
         // Start at an offset derived from the process id, so that parallel test processes try different ports. The
         // counter keeps one process from trying the same port twice.
         let step = std::process::id().wrapping_mul(211).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
-        let address = format!("127.0.0.1:{}", PORTS.start + step % (PORTS.end - PORTS.start));
+        let address = format!("{ip}:{}", PORTS.start + step % (PORTS.end - PORTS.start));
         if TcpListener::bind(&address).is_ok() {
             return Ok(address);
         }

@@ -49,10 +49,15 @@ type SharedBook = Arc<Mutex<Book>>;
 impl Ledger {
     /// Creates the rooms and starts a writer task and a reader task for each room.
     pub async fn open(client: Client, rooms: usize) -> Result<Ledger> {
+        Ledger::open_with_room_prefix(client, "ledger", rooms).await
+    }
+
+    /// Like [`Ledger::open`], but the room names start with `prefix`, so that several ledgers can share a cluster.
+    pub async fn open_with_room_prefix(client: Client, prefix: &str, rooms: usize) -> Result<Ledger> {
         let (stop, stopped) = watch::channel(false);
         let mut ledger = Ledger { client, books: Vec::new(), marks: Vec::new(), stop, tasks: JoinSet::new() };
         for index in 0..rooms {
-            let room = format!("rooms/ledger-{index}");
+            let room = format!("rooms/{prefix}-{index}");
             create(&ledger.client, &room).await?;
             let book = Arc::new(Mutex::new(Book::new(room)));
             ledger.tasks.spawn(writer::write(ledger.client.clone(), book.clone(), stopped.clone()));

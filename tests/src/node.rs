@@ -39,6 +39,8 @@ pub const WITHIN: Duration = Duration::from_secs(45);
 pub struct Kit {
     /// Folder that holds `node_modules`, and the Python `venv` if pycrdt is installed.
     folder: PathBuf,
+    /// PEM file of a CA that Node trusts in addition to the public CAs.
+    extra_ca: Option<PathBuf>,
 }
 
 impl Kit {
@@ -50,7 +52,13 @@ impl Kit {
         // npm writes `.package-lock.json` last, so the file proves that the installation is complete.
         let is_here = folder.join("node_modules/.package-lock.json").is_file();
         ensure!(is_here, "the editors' packages are not installed (cargo xtask test does, or npm ci in tests/editors)");
-        Ok(Kit { folder })
+        Ok(Kit { folder, extra_ca: None })
+    }
+
+    /// Returns a kit whose Node editors also trust the CA in this PEM file.
+    #[must_use]
+    pub fn trusting(self, ca: &Path) -> Kit {
+        Kit { extra_ca: Some(ca.to_owned()), ..self }
     }
 
     /// Returns the path of the Python interpreter that has pycrdt installed.
@@ -65,6 +73,7 @@ impl Kit {
         let mut command = tokio::process::Command::new("node");
         // A module passed with `--eval` resolves packages from the working directory.
         command.args(["--input-type=module", "--eval", text, "--"]).current_dir(&self.folder);
+        command.envs(self.extra_ca.iter().map(|ca| ("NODE_EXTRA_CA_CERTS", ca)));
         command
     }
 
@@ -196,7 +205,7 @@ impl Protocol {
 #[derive(Debug, Clone, Copy)]
 pub struct EditorOptions<'a> {
     pub protocol: Protocol,
-    /// `http://{host}:{port}`.
+    /// `http://{host}:{port}`, or the same with `https`.
     pub gateway: &'a str,
     pub room: &'a str,
     /// Document path. y-websocket puts it into the URL unescaped.

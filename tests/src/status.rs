@@ -25,7 +25,7 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
     let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
     let endpoint = Endpoint::from_shared(format!("http://{}", cluster.host_address(host)))?;
     let ask = async {
-        let channel = endpoint.connect().await?;
+        let channel = cluster.network_to_hosts().connect(&endpoint).await?;
         let mut request = Request::new(GetHostStatusRequest {});
         request.metadata_mut().insert(proof::METADATA_KEY, proof::token_proof_header_value(&token));
         Ok(AdminServiceClient::new(channel).get_host_status(request).await?.into_inner())

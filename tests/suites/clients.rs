@@ -6,8 +6,7 @@
 //!
 //! A second program in each language shows exactly-once effects with `Commit`. Its test reads the room afterwards.
 
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -15,6 +14,7 @@ use conclave_client::{Client, Session};
 use conclave_proto::v1::{GetQueueRequest, ListEntriesRequest, ListItemsRequest, NewItem, Queue, SendItemsRequest};
 use conclave_tests::alone::{with_cluster, with_cluster_in_network_namespace};
 use conclave_tests::cluster::Cluster;
+use conclave_tests::examples::{Example, GO, JAVA, NODE, PYTHON, example_command};
 use conclave_tests::node::report_skipped;
 use conclave_tests::promise;
 use conclave_tests::site::network::drop_packets;
@@ -23,16 +23,10 @@ use futures::future::try_join;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 
-/// Environment variable, set by `cargo xtask test`, that names the folder of the built programs. Default:
-/// `tests/clients`.
-const FOLDER: &str = "CONCLAVE_CLIENTS";
-/// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If the marker exists but the
-/// built program does not, the program failed to compile. The test then fails instead of being skipped.
-const FETCHED: &str = ".fetched";
 const ITEMS: u64 = 600;
 /// Number of jobs that an exactly-once program sends and processes. The jobs are the numbers from 1 to `JOBS`.
 const JOBS: u64 = 10;
@@ -51,40 +45,6 @@ const RECOVERS_WITHIN: Duration = Duration::from_secs(20);
 /// for.
 const ENDED_WITHIN: Duration = Duration::from_secs(180);
 
-struct Program {
-    /// Name of the program's folder in `tests/clients`, and of the room that it creates.
-    language: &'static str,
-    /// The last file that the program's build creates. If the file exists, the program is built.
-    built: &'static str,
-    first_steps: &'static [&'static str],
-    exactly_once: &'static [&'static str],
-}
-
-const PYTHON: Program = Program {
-    language: "python",
-    built: "conclave/v1/session_service_pb2_grpc.py",
-    first_steps: &[".venv/bin/python", "first_steps.py"],
-    exactly_once: &[".venv/bin/python", "exactly_once.py"],
-};
-const NODE: Program = Program {
-    language: "node",
-    built: "node_modules/.package-lock.json",
-    first_steps: &["node", "first_steps.mjs"],
-    exactly_once: &["node", "exactly_once.mjs"],
-};
-const GO: Program = Program {
-    language: "go",
-    built: "exactly-once",
-    first_steps: &["./first-steps"],
-    exactly_once: &["./exactly-once"],
-};
-const JAVA: Program = Program {
-    language: "java",
-    built: "target/first-steps.jar",
-    first_steps: &["java", "-jar", "target/first-steps.jar"],
-    exactly_once: &["java", "-cp", "target/first-steps.jar", "ExactlyOnce"],
-};
-
 /// The JSON line that a program prints when it finishes.
 #[derive(Debug, Deserialize)]
 struct ProgramOutput {
@@ -102,119 +62,105 @@ struct ProgramOutput {
     streams: u64,
 }
 
-impl Program {
-    fn folder(&self) -> Result<PathBuf> {
-        let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
-        let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from).join(self.language);
-        let is_built = folder.join(self.built).is_file();
-        assert!(
-            is_built || !folder.join(FETCHED).is_file(),
-            "the program does not compile: build.sh in {} says why",
-            folder.display()
-        );
-        let how = "cargo xtask test does, where the language's tools are, or the scripts in tests/clients";
-        ensure!(is_built, "the program is not built ({how}/{})", self.language);
-        Ok(folder)
-    }
+fn start(example: &Example, folder: &Path, address: &str, token: &str) -> Result<Child> {
+    spawn(&[example.first_steps, &[example.language, &ITEMS.to_string()]].concat(), folder, address, token)
+}
 
-    fn start(&self, folder: &Path, address: &str, token: &str) -> Result<Child> {
-        spawn(&[self.first_steps, &[self.language, &ITEMS.to_string()]].concat(), folder, address, token)
-    }
+async fn queue(example: &Example, client: &Client) -> Result<Queue> {
+    let name = format!("rooms/{}/queues/work", example.language);
+    let answer = client.get_queue(GetQueueRequest { name, ..Default::default() }).await?;
+    answer.queue.context("an answer without its queue")
+}
 
-    async fn queue(&self, client: &Client) -> Result<Queue> {
-        let name = format!("rooms/{}/queues/work", self.language);
-        let answer = client.get_queue(GetQueueRequest { name, ..Default::default() }).await?;
-        answer.queue.context("an answer without its queue")
-    }
-
-    /// Waits until the program has sent `items` items.
-    async fn reach(&self, client: &Client, items: u64) -> Result<()> {
-        let look = || async {
-            let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
-            ensure!(sent >= items, "{sent} items were sent, {items} are waited for");
-            Ok(())
-        };
-        eventually("the program's items", look).await
-    }
-
-    /// While the example client program runs, kills and restarts the host that leads its room, and later the gateway.
-    async fn lose(&self, client: &Client, cluster: &Mutex<Cluster>) -> Result<()> {
-        self.reach(client, HOST_LOST_AT).await?;
-        let leader = {
-            let mut cluster = cluster.lock().await;
-            let leader = cluster.leader_of(self.language).await?;
-            cluster.kill_host(leader)?;
-            leader
-        };
-        self.reach(client, HOST_BACK_AT).await?;
-        cluster.lock().await.start_host(leader)?;
-        self.reach(client, GATEWAY_LOST_AT).await?;
-        cluster.lock().await.restart_gateway()
-    }
-
-    /// Drops the packets of the program's connections while it works, and waits until it sends items again.
-    async fn drop_packets_and_wait_for_recovery(&self, client: &Client, gateway: &str) -> Result<()> {
-        self.reach(client, PACKETS_LOST_AT).await?;
-        drop_packets(gateway)?;
-        let sent = self.queue(client).await?.totals.unwrap_or_default().sent;
-        // Wait until the program has sent two more batches of items. One batch would not prove that the program
-        // recovered, because that batch may have been in flight before the packet loss began.
-        let recovered = timeout(RECOVERS_WITHIN, self.reach(client, sent + 2 * BATCH)).await;
-        promise!(recovered.is_ok(), "nothing was sent for {RECOVERS_WITHIN:?} after packets were dropped");
-        recovered?
-    }
-
-    async fn run(&self, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
-        let (client, token, address) = {
-            let cluster = cluster.lock().await;
-            (cluster.client_with_room("watcher", "other").await?, cluster.token("newcomer").await?, cluster.address())
-        };
-        self.finish(self.start(folder, &address, &token)?, &client, self.lose(&client, cluster)).await
-    }
-
-    /// Runs the example client program against a separate gateway, and drops only that gateway's packets. The test's
-    /// own client uses the other gateway and stays connected.
-    async fn run_with_packet_loss(&self, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
-        let cluster = cluster.lock().await;
-        let client = cluster.client_with_room("watcher", "other").await?;
-        let token = cluster.token("newcomer").await?;
-        let gateway = cluster.start_extra_gateway()?;
-        let program = self.start(folder, &gateway.address, &token)?;
-        self.finish(program, &client, self.drop_packets_and_wait_for_recovery(&client, &gateway.address)).await
-    }
-
-    /// Waits for the program to exit while `losing` injects faults, and checks the program's output.
-    async fn finish(&self, program: Child, client: &Client, losing: impl Future<Output = Result<()>>) -> Result<()> {
-        let (told, ()) = try_join(wait_for_json_output(program), losing).await?;
-        self.check_output(&told, client).await
-    }
-
-    async fn check_output(&self, told: &ProgramOutput, client: &Client) -> Result<()> {
-        let all: Vec<u64> = (0..ITEMS).collect();
-        promise!(told.sent == all, "{} of {ITEMS} items were acknowledged", told.sent.len());
-        let mut received = told.received.clone();
-        received.sort_unstable();
-        let alike = received.iter().zip(&all).take_while(|(received, sent)| received == sent).count();
-        promise!(received == all, "{} receipts counted, and item {alike} is lost or counted twice", received.len());
-        promise!(told.followed == told.posted, "posted were {:?}, and followed {:?}", told.posted, told.followed);
-        let queue = self.queue(client).await?;
-        let totals = queue.totals.unwrap_or_default();
-        promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
-        ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
-        ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
-        // Expect the session to have used two gRPC streams: the initial stream, and a new one after the gateway's
-        // restart. Killing a host must not break the client's stream.
-        promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
+/// Waits until the program has sent `items` items.
+async fn reach(example: &Example, client: &Client, items: u64) -> Result<()> {
+    let look = || async {
+        let sent = queue(example, client).await?.totals.unwrap_or_default().sent;
+        ensure!(sent >= items, "{sent} items were sent, {items} are waited for");
         Ok(())
-    }
+    };
+    eventually("the program's items", look).await
+}
+
+/// While the example client program runs, kills and restarts the host that leads its room, and later the gateway.
+async fn lose(example: &Example, client: &Client, cluster: &Mutex<Cluster>) -> Result<()> {
+    reach(example, client, HOST_LOST_AT).await?;
+    let leader = {
+        let mut cluster = cluster.lock().await;
+        let leader = cluster.leader_of(example.language).await?;
+        cluster.kill_host(leader)?;
+        leader
+    };
+    reach(example, client, HOST_BACK_AT).await?;
+    cluster.lock().await.start_host(leader)?;
+    reach(example, client, GATEWAY_LOST_AT).await?;
+    cluster.lock().await.restart_gateway()
+}
+
+/// Drops the packets of the program's connections while it works, and waits until it sends items again.
+async fn drop_packets_and_wait_for_recovery(example: &Example, client: &Client, gateway: &str) -> Result<()> {
+    reach(example, client, PACKETS_LOST_AT).await?;
+    drop_packets(gateway)?;
+    let sent = queue(example, client).await?.totals.unwrap_or_default().sent;
+    // Wait until the program has sent two more batches of items. One batch would not prove that the program
+    // recovered, because that batch may have been in flight before the packet loss began.
+    let recovered = timeout(RECOVERS_WITHIN, reach(example, client, sent + 2 * BATCH)).await;
+    promise!(recovered.is_ok(), "nothing was sent for {RECOVERS_WITHIN:?} after packets were dropped");
+    recovered?
+}
+
+async fn run(example: &Example, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
+    let (client, token, address) = {
+        let cluster = cluster.lock().await;
+        (cluster.client_with_room("watcher", "other").await?, cluster.token("newcomer").await?, cluster.address())
+    };
+    finish(example, start(example, folder, &address, &token)?, &client, lose(example, &client, cluster)).await
+}
+
+/// Runs the example client program against a separate gateway, and drops only that gateway's packets. The test's
+/// own client uses the other gateway and stays connected.
+async fn run_with_packet_loss(example: &Example, folder: &Path, cluster: &Mutex<Cluster>) -> Result<()> {
+    let cluster = cluster.lock().await;
+    let client = cluster.client_with_room("watcher", "other").await?;
+    let token = cluster.token("newcomer").await?;
+    let gateway = cluster.start_extra_gateway()?;
+    let program = start(example, folder, &gateway.address, &token)?;
+    finish(example, program, &client, drop_packets_and_wait_for_recovery(example, &client, &gateway.address)).await
+}
+
+/// Waits for the program to exit while `losing` injects faults, and checks the program's output.
+async fn finish(
+    example: &Example,
+    program: Child,
+    client: &Client,
+    losing: impl Future<Output = Result<()>>,
+) -> Result<()> {
+    let (told, ()) = try_join(wait_for_json_output(program), losing).await?;
+    check_output(example, &told, client).await
+}
+
+async fn check_output(example: &Example, told: &ProgramOutput, client: &Client) -> Result<()> {
+    let all: Vec<u64> = (0..ITEMS).collect();
+    promise!(told.sent == all, "{} of {ITEMS} items were acknowledged", told.sent.len());
+    let mut received = told.received.clone();
+    received.sort_unstable();
+    let alike = received.iter().zip(&all).take_while(|(received, sent)| received == sent).count();
+    promise!(received == all, "{} receipts counted, and item {alike} is lost or counted twice", received.len());
+    promise!(told.followed == told.posted, "posted were {:?}, and followed {:?}", told.posted, told.followed);
+    let queue = queue(example, client).await?;
+    let totals = queue.totals.unwrap_or_default();
+    promise!((totals.sent, totals.acked, queue.size) == (ITEMS, ITEMS, 0), "the queue says {queue:?}");
+    ensure!(told.item == "hello, queue", "the first item came as {:?}", told.item);
+    ensure!(told.document.starts_with("hello, document\n"), "the document reads {:?}", told.document);
+    // Expect the session to have used two gRPC streams: the initial stream, and a new one after the gateway's
+    // restart. Killing a host must not break the client's stream.
+    promise!(told.streams == 2, "the loss of a host was noticed: the session took {} streams", told.streams);
+    Ok(())
 }
 
 fn spawn(command_line: &[&str], folder: &Path, address: &str, token: &str) -> Result<Child> {
-    let mut command = Command::new(command_line[0]);
-    command.args(&command_line[1..]).current_dir(folder);
-    command.env("CONCLAVE_ADDRESS", address).env("CONCLAVE_TOKEN", token);
-    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    command.spawn().with_context(|| format!("cannot start {}", command_line[0]))
+    let started = example_command(command_line, folder, address, token).spawn();
+    started.with_context(|| format!("cannot start {}", command_line[0]))
 }
 
 /// Waits for a program to exit successfully, and parses the line of JSON that it printed.
@@ -254,7 +200,7 @@ async fn check_each_job_took_effect_once(client: &Client, room: &str) -> Result<
 
 /// Runs an exactly-once program, in which one worker commits after it has lost its lease. `name` is the name of the
 /// calling test.
-async fn run_exactly_once_test(name: &str, program: &'static Program) {
+async fn run_exactly_once_test(name: &str, program: &'static Example) {
     let folder = match program.folder() {
         Ok(folder) => folder,
         Err(lack) => return report_skipped(name, &lack),
@@ -277,21 +223,21 @@ async fn run_exactly_once_test(name: &str, program: &'static Program) {
 
 /// Runs one example client program while a host and then the gateway are killed. `name` is the name of the calling
 /// test.
-async fn run_test(name: &str, program: &'static Program) {
+async fn run_test(name: &str, program: &'static Example) {
     let folder = match program.folder() {
         Ok(folder) => folder,
         Err(lack) => return report_skipped(name, &lack),
     };
-    with_cluster(|cluster| async move { program.run(&folder, &cluster).await }).await;
+    with_cluster(|cluster| async move { run(program, &folder, &cluster).await }).await;
 }
 
 /// Runs an example client program with dropped packets, in a separate network namespace. `name` is the name of the
 /// calling test.
-fn run_test_with_packet_loss(name: &str, program: &'static Program) {
+fn run_test_with_packet_loss(name: &str, program: &'static Example) {
     match program.folder() {
         Ok(folder) => {
             with_cluster_in_network_namespace(name, |cluster| async move {
-                program.run_with_packet_loss(&folder, &cluster).await
+                run_with_packet_loss(program, &folder, &cluster).await
             });
         }
         Err(lack) => report_skipped(name, &lack),

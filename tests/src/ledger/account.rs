@@ -33,6 +33,8 @@ pub struct Account {
     pub acknowledged: u64,
     /// Number of writes with an unknown outcome.
     pub unknown: u64,
+    /// Number of writes that the cluster refused because of overload.
+    pub refused: u64,
     pub reads: u64,
     /// Number of acknowledged writes that are missing.
     pub lost: u64,
@@ -65,6 +67,7 @@ impl AddAssign for Account {
     fn add_assign(&mut self, other: Account) {
         self.acknowledged += other.acknowledged;
         self.unknown += other.unknown;
+        self.refused += other.refused;
         self.reads += other.reads;
         self.lost += other.lost;
         self.phantom += other.phantom;
@@ -100,7 +103,7 @@ pub async fn of_room(client: &Client, book: &SharedBook) -> Result<Account> {
     drain(client, book, &mut account).await?;
     let book = lock(book);
     account.acknowledged = (messages.len() + items.len()) as u64;
-    (account.unknown, account.reads) = (book.unknown, book.reads);
+    (account.unknown, account.refused, account.reads) = (book.unknown, book.refused, book.reads);
     check_message_log_against_acknowledged(&book, &messages, &log, &mut account);
     check_received_items_against_acknowledged(&book, &items, &mut account);
     account.stale_reads = book.stale_reads.len() as u64;

@@ -18,6 +18,7 @@ use conclave_tests::evidence::Evidence;
 use conclave_tests::faults::run_test_on_site;
 use conclave_tests::node::report_skipped;
 use conclave_tests::site::{Layout, Site};
+use conclave_tests::tls::move_to_tls_under_load;
 use conclave_types::FeatureLevel;
 use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::seed_of_run;
@@ -61,6 +62,21 @@ fn one_old_and_two_new_hosts_serve_every_old_method_and_refuse_new_ones() {
 #[test]
 fn two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones() {
     run_on_mixed_versions("two_old_hosts_and_a_new_one_serve_every_old_method_and_refuse_new_ones", 2, mixed::serve);
+}
+
+#[test]
+fn a_released_cluster_moves_to_tls_without_a_failed_write() {
+    run_on_mixed_versions(
+        "a_released_cluster_moves_to_tls_without_a_failed_write",
+        HOSTS,
+        async |site, released, _| {
+            let cluster = site.cluster_mut();
+            // A gateway handles SIGTERM only once it has started, so wait until it serves.
+            cluster.client_with_room("writer", "before").await?;
+            cluster.restart_gateway_with_binary(released).await?;
+            move_to_tls_under_load(cluster).await
+        },
+    );
 }
 
 /// Runs a test on hosts of the released version.
