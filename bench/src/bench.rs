@@ -71,9 +71,16 @@ impl Bench {
         Bench::on(Cluster::start_with_binary(HOSTS, SHARDS, binary)?).await
     }
 
+    /// Like [`Bench::start`], but with TLS for clients and mutual TLS between nodes.
+    pub async fn start_with_tls() -> Result<Bench> {
+        let (cluster, _) = Cluster::start_with_tls(HOSTS, SHARDS)?;
+        Bench::on(cluster).await
+    }
+
     async fn on(cluster: Cluster) -> Result<Bench> {
         let token = cluster.token(PARTICIPANT).await?;
-        let hosts = (0..HOSTS).map(|host| HostStatusClient::of(cluster.host_address(host))).collect::<Result<_>>()?;
+        let status_client = |host| HostStatusClient::over(cluster.network_to_hosts(), cluster.host_address(host));
+        let hosts = (0..HOSTS).map(status_client).collect::<Result<_>>()?;
         let bench = Bench { cluster, hosts, token };
         bench.wait_for_shard_leaders().await?;
         Ok(bench)
@@ -130,7 +137,7 @@ impl Bench {
         self.cluster.client_with_room(PARTICIPANT, room).await?;
         let mut clients = Vec::with_capacity(count);
         for _ in 0..count {
-            clients.push(Client::connect(&self.cluster.address(), &self.token).await?);
+            clients.push(self.cluster.connect(&self.token).await?);
         }
         Ok(clients)
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context, Result};
 use conclave_cluster::{ClusterToken, proof};
+use conclave_network::Network;
 use conclave_proto::internal::v1::GetHostStatusRequest;
 use conclave_proto::internal::v1::admin_service_client::AdminServiceClient;
 use conclave_tests::cluster::CLUSTER_TOKEN;
@@ -52,8 +53,13 @@ pub struct Family {
 impl HostStatusClient {
     /// `address` is `host:port`.
     pub fn of(address: &str) -> Result<HostStatusClient> {
+        HostStatusClient::over(&Network::default(), address)
+    }
+
+    /// Like [`HostStatusClient::of`], but connects through `network`, which may use TLS.
+    pub fn over(network: &Network, address: &str) -> Result<HostStatusClient> {
         let token: ClusterToken = CLUSTER_TOKEN.parse().context("the cluster token")?;
-        let channel = Endpoint::from_shared(format!("http://{address}"))?.connect_lazy();
+        let channel = network.connect_lazy(&Endpoint::from_shared(format!("http://{address}"))?);
         Ok(HostStatusClient { channel, proof: proof::token_proof_header_value(&token) })
     }
 

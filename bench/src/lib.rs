@@ -26,6 +26,7 @@ pub mod send;
 pub mod stop;
 pub mod summary;
 pub mod sustained;
+pub mod tls;
 pub mod usage;
 pub mod waiting;
 

@@ -17,7 +17,7 @@ use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
     RESULTS, availability, commit, curves, document, fan_out, idle, open_loop, receive, report, restart, send, stop,
-    summary, sustained, waiting,
+    summary, sustained, tls, waiting,
 };
 
 const USAGE: &str = "\
@@ -40,6 +40,7 @@ cargo xtask bench [what]
   waiting    1,000,000 items waiting: how long a receive takes, and what is left on disk when nine of ten are acked
   commit [cost] [typing]
              commits of 1, 8 and 64 writes beside single writes; commits into a document in which ten editors type
+  tls        `send` at window 256 with and without TLS, in turns; the time to verify a token
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -71,7 +72,7 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let known = ["all", "idle", "one", "open", "send", "receive", "echo", "paper", "broadcast", "follow"];
-    let apart = ["summary", "curves", "failover", "transfer", "restart", "waiting", "commit", "sustained"];
+    let apart = ["summary", "curves", "failover", "transfer", "restart", "waiting", "commit", "sustained", "tls"];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
     }
@@ -80,6 +81,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "commit" {
         return publish(what, &commit::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "tls" {
+        return publish(what, &tls::run().await?);
     }
     if what == "summary" {
         println!("{}", summary::write(Path::new(RESULTS))?.display());
