@@ -2,6 +2,8 @@
 
 #[path = "build/codes.rs"]
 mod codes;
+#[path = "build/confidential.rs"]
+mod confidential;
 #[path = "build/methods.rs"]
 mod methods;
 #[path = "build/rules.rs"]
@@ -23,10 +25,16 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Cargo watches the directory recursively, so new files are picked up automatically.
     println!("cargo::rerun-if-changed={}", root.display());
 
+    // The internal package comes first. It imports public files, so this step also writes a part of the public package,
+    // which the next step replaces with the whole.
+    let internal = compile(&root, &find_proto_files(&root.join("conclave/internal"))?)?;
+    configure().compile_fds(internal.file_descriptor_set())?;
+
     let public = compile(&root, &find_proto_files(&root.join("conclave/v1"))?)?;
     let services = rules::services(&public.descriptor_pool())?;
     fs::write(out.join("methods.rs"), methods::generate(&services))?;
     fs::write(out.join("codes.rs"), codes::generate(&public.descriptor_pool())?)?;
+    fs::write(out.join("confidential.rs"), confidential::generate())?;
     let public = public.file_descriptor_set();
     fs::write(out.join("public_with_comments.binpb"), public.encode_to_vec())?;
     fs::write(out.join("public.binpb"), without_source_info(public.clone()).encode_to_vec())?;
@@ -39,13 +47,12 @@ fn main() -> Result<(), Box<dyn Error>> {
         // Default stubs let test servers implement only the methods that they need. Hosts implement every method,
         // through the macro `for_each_service!`.
         .generate_default_stubs(true)
+        .skip_debug(confidential::paths())
         // Use the `Status` type of tonic-types, so that its helpers also work on session frames.
         .extern_path(".google.rpc", "::tonic_types::pb")
         // Use a hand-written `EventBatch`, so that each event is encoded once for all recipients.
         .extern_path(".conclave.v1.EventBatch", "crate::events::EventBatch")
         .compile_fds(public)?;
-    let internal = compile(&root, &find_proto_files(&root.join("conclave/internal"))?)?;
-    configure().compile_fds(internal.file_descriptor_set())?;
     generate_session_server_with_custom_frame_type(&root, &out.join("received"))
 }
 

@@ -13,11 +13,12 @@ pub fn generate(services: &[Service]) -> String {
     let revisions = lines(frames().filter(|method| method.has_revision), |method| {
         format!("server_frame::Body::{}(response) => response.revision,", variant(method))
     });
-    let served = services.iter().filter(|service| service.methods.iter().all(|method| method.kind != "SESSION"));
+    let has_handler = |method: &Method| !matches!(method.kind.as_str(), "SESSION" | "PROJECT");
+    let served = services.iter().filter(|service| service.methods.iter().all(has_handler));
     let lists = [
         list(
             "for_each_service",
-            "each service but `SessionService`, as `module::Trait as Server { unary { … } streams { … } }`",
+            "each service but `SessionService` and `ProjectService`, as `module::Trait as Server { unary { … } streams { … } }`",
             &lines(served, service),
         ),
         list("for_each_unary", "each unary method, as `method(Request) -> Response;`", &unary(all())),

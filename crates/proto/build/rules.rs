@@ -93,7 +93,7 @@ fn check(method: &Method, descriptor: &MethodDescriptor) -> Result<(), &'static 
     let rules = [
         (kind != "UNSPECIFIED" && method.scope != "UNSPECIFIED", "it needs `option (rules)` with a kind and a scope"),
         (
-            method.resource.is_some() || matches!(kind, "LIMITS" | "SESSION"),
+            method.resource.is_some() || matches!(kind, "LIMITS" | "SESSION" | "PROJECT"),
             "field 1 of its request must be `name` or `parent`: gateways route by it",
         ),
         (

@@ -28,6 +28,7 @@ mod reference;
 /// The public API.
 pub mod v1 {
     tonic::include_proto!("conclave.v1");
+    include!(concat!(env!("OUT_DIR"), "/confidential.rs"));
 }
 
 /// Internal messages, sent between nodes or stored on disk.

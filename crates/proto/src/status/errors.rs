@@ -50,6 +50,12 @@ impl ApiError {
         ApiError::new(ErrorReason::TokenExpired, "the token has expired: ask for a new one")
     }
 
+    /// Error for a revoked credential. `revoked` names what was revoked, such as `participant`.
+    pub fn token_revoked(revoked: &str) -> Self {
+        let message = format!("the {revoked} was revoked: ask the project's owner for a new credential");
+        ApiError::new(ErrorReason::TokenRevoked, message).with("revoked", revoked)
+    }
+
     /// Error for a token that lacks a permission. `needs` is the missing scope as the method's documentation writes it,
     /// for example `queues.send`.
     pub fn scope_missing(needs: &str) -> Self {

@@ -1,0 +1,33 @@
+//! Keeps keys, tokens and secrets out of the `Debug` output of the generated messages, and so out of logs.
+
+/// The public messages that carry a key, a token or the value of a secret.
+const MESSAGES: [&str; 9] = [
+    "CreateApiKeyResponse",
+    "RotateApiKeyResponse",
+    "CreateTokenResponse",
+    "RevokeTokenRequest",
+    "PutSecretRequest",
+    "GetSecretResponse",
+    "CreateRoomKeyResponse",
+    "RedeemInviteRequest",
+    "RedeemInviteResponse",
+];
+
+/// Returns the protobuf paths of the messages, for which prost must not derive `Debug`.
+pub fn paths() -> impl Iterator<Item = String> {
+    MESSAGES.iter().map(|name| format!(".conclave.v1.{name}"))
+}
+
+/// Returns implementations of `Debug` that print only the message's name.
+pub fn generate() -> String {
+    let debug = |name| {
+        format!(
+            "impl std::fmt::Debug for {name} {{
+                fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {{
+                    f.debug_struct(\"{name}\").finish_non_exhaustive()
+                }}
+            }}\n"
+        )
+    };
+    MESSAGES.map(debug).concat()
+}
