@@ -1,4 +1,4 @@
-//! Authentication and authorization: participant tokens, gateway-signed claims, and session resume tokens.
+//! Authentication and authorization: the formats of tokens and keys, scopes, signed claims, and resume tokens.
 //!
 //! Every check takes the time as an argument and reads no clock. This crate must not depend on key storage (it uses
 //! [`KeyLookup`]), request types or any transport.
@@ -6,17 +6,23 @@
 //! Start with [`claims`] (the result of authentication), then [`token`] (from participant to gateway), [`signed_claims`]
 //! (from gateway to host) and [`resume`].
 
+pub mod api_key;
 pub mod claims;
 pub mod resume;
+pub mod room_key;
+pub mod root_key;
 mod scope;
+pub mod scope_names;
 mod seal;
 pub mod signed_claims;
 pub mod token;
 
 pub use claims::{
-    AccessibleRooms, Claims, GrantedPath, MessagingRights, PathPattern, PathRights, QueueRights, Queues, Rights, Role,
-    RoomRights,
+    AccessibleRooms, CallRights, Claims, GrantedPath, MessagingRights, NEVER, PathPattern, PathRights, QueueRights,
+    Queues, Rights, Role, RoomRights,
 };
 pub use resume::{ResumeToken, ResumeTokenError};
+pub use room_key::{KeyLength, RoomKeyId};
+pub use root_key::{RootKey, SecretPlace};
 pub use signed_claims::{CLAIMS_HEADER, ClaimsError, claims_header_value, sign_claims, verify_claims};
-pub use token::{KeyLookup, TokenError, TokenKey, TokenSpec, mint, verify};
+pub use token::{KeyKind, KeyLookup, TokenError, TokenId, TokenKey, TokenSpec, mint, verify};

@@ -1,8 +1,11 @@
 //! Converts between `Rights` and the JSON of a token's `api` grant. The JSON format comes from MeshAgent, another
-//! product with rooms. Conclave adds the sections `rooms` and `state` and the right `messaging.read`.
+//! product with rooms. Conclave adds the sections `rooms` and `state`, the right `messaging.read`, and
+//! the sections in [`later_sections`].
 //!
 //! If a section is absent, the token has no access to that feature. Within a section, an absent or null list of names
 //! or paths grants all names or paths. Sections for features that this version does not have are ignored.
+
+mod later_sections;
 
 use std::collections::BTreeSet;
 
@@ -11,6 +14,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
+use later_sections::LaterSections;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiGrantJson {
@@ -26,6 +30,8 @@ pub(crate) struct ApiGrantJson {
     state: Option<KeyValueRightsJson>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
+    #[serde(flatten)]
+    later: LaterSections,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -140,6 +146,7 @@ impl ApiGrantJson {
             state: self.state.as_ref().map_or(PathRights::None, |section| {
                 path_rights_from_grants(&section.paths, |grant| (&grant.path, grant.read_only))
             }),
+            ..self.later.rights()
         })
     }
 
@@ -170,6 +177,7 @@ impl ApiGrantJson {
                 |paths| KeyValueRightsJson { paths },
             ),
             admin: rights.admin.then_some(AdminSection {}),
+            later: LaterSections::of(rights),
         }
     }
 }

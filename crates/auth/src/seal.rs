@@ -10,9 +10,18 @@ const TAG_BYTES: usize = 32;
 
 /// Returns the body followed by its HMAC tag.
 pub(crate) fn seal(secret: &[u8; 32], label: &'static [u8], mut body: Vec<u8>) -> Vec<u8> {
-    let tag = mac(secret, label, &body).finalize().into_bytes();
-    body.extend_from_slice(&tag);
+    body.extend_from_slice(&tag(secret, label, &body));
     body
+}
+
+/// Returns the HMAC tag of the body.
+pub(crate) fn tag(secret: &[u8; 32], label: &'static [u8], body: &[u8]) -> [u8; TAG_BYTES] {
+    mac(secret, label, body).finalize().into_bytes().into()
+}
+
+/// Checks in constant time that the body's HMAC tag begins with `start`. The caller must fix the length of `start`.
+pub(crate) fn begins_tag(secret: &[u8; 32], label: &'static [u8], body: &[u8], start: &[u8]) -> bool {
+    mac(secret, label, body).verify_truncated_left(start).is_ok()
 }
 
 /// Returns the body if its HMAC tag is valid. Compares in constant time.

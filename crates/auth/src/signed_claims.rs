@@ -12,7 +12,8 @@ use conclave_types::{QueueName, Timestamp};
 use prost::Message;
 
 use crate::claims::{
-    AccessibleRooms, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role, RoomRights,
+    AccessibleRooms, CallRights, Claims, GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, Role,
+    RoomRights,
 };
 use crate::seal;
 
@@ -68,7 +69,7 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
-    let Rights { admin, rooms, queues, messaging, sync, state } = &claims.rights;
+    let Rights { admin, rooms, queues, messaging, sync, state, files, calls, secrets, keys } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
@@ -90,6 +91,11 @@ fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
             messaging_read: messaging.read,
             sync: path_rights_to_wire(sync),
             state: path_rights_to_wire(state),
+            files: path_rights_to_wire(files),
+            calls_call: path_rights_to_wire(&calls.call),
+            calls_serve: calls.serve,
+            secrets: path_rights_to_wire(secrets),
+            keys: *keys,
         }),
         expires_ms: claims.expires.0,
         signed_ms: now.0,
@@ -146,6 +152,10 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             },
             sync: path_rights_from_wire(rights.sync),
             state: path_rights_from_wire(rights.state),
+            files: path_rights_from_wire(rights.files),
+            calls: CallRights { call: path_rights_from_wire(rights.calls_call), serve: rights.calls_serve },
+            secrets: path_rights_from_wire(rights.secrets),
+            keys: rights.keys,
         },
         expires: Timestamp(message.expires_ms),
     })
@@ -197,6 +207,8 @@ mod tests {
                     GrantedPath { pattern: "locks/main".into(), read_only: true },
                     GrantedPath { pattern: "locks/*".into(), read_only: false },
                 ]),
+                ..Rights::from_scopes(&["files.read=in/*", "calls.call=math", "calls.serve", "secrets=db/*", "keys"])
+                    .expect("scopes")
             },
             expires: NOW.plus_ms(3_600_000),
         }

@@ -1,7 +1,7 @@
 //! Creates and verifies participant tokens: JWTs signed with HS256 by a project key.
 //!
 //! The claims follow MeshAgent's format: `name` (participant), `sub` (project), `kid` (key), `grants`, `version`.
-//! Conclave also requires `exp`. The grants are:
+//! Conclave also requires `exp`, except for [`KeyKind::MeshAgent`]. The grants are:
 //! - `room`: limits the token to one room. Without it, the token covers every room of the project.
 //! - `role`: sets the participant's role. The default is user.
 //! - `api`: lists the permissions. Without it, the token has no permissions.
@@ -15,8 +15,10 @@ use conclave_types::{ParticipantName, ProjectId, Timestamp};
 use jsonwebtoken::{Algorithm, DecodingKey, EncodingKey, Header, Validation};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
-use crate::claims::{AccessibleRooms, Claims, Rights, Role};
+use crate::api_key::project_uuid;
+use crate::claims::{AccessibleRooms, Claims, NEVER, Rights, Role};
 use crate::scope::ApiGrantJson;
 
 /// Maximum token size. A client sends its token with every call, so the token must fit in an HTTP header.
@@ -41,9 +43,66 @@ impl fmt::Debug for TokenKey {
     }
 }
 
+/// The origin of a signing key, which decides some rules for the key's tokens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyKind {
+    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0, in which an empty list in
+    /// place of a section of the `api` grant grants the whole section.
+    BuiltIn,
+    /// An API key. Its tokens may name the project by its UUID, and must not have a list in place of a section.
+    ApiKey,
+    /// An API key for MeshAgent's libraries. Its tokens may also omit `exp`.
+    MeshAgent,
+}
+
+/// Identifies a JWT in a list of revoked tokens.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TokenId(pub [u8; 16]);
+
+impl TokenId {
+    /// Hashes the signed part of a token. The signature is left out, because for some algorithms a holder can turn a
+    /// valid signature into a different valid one.
+    pub fn of(token: &str) -> TokenId {
+        let hash = Sha256::digest(token.rsplit_once('.').map_or(token, |(signed, _)| signed));
+        TokenId(std::array::from_fn(|index| hash[index]))
+    }
+}
+
+impl fmt::Display for TokenId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&hex::encode(self.0))
+    }
+}
+
+/// The fields of a JWT that say how to verify it. Nobody vouches for them yet.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unverified {
+    /// The id of the signing key if the token claims to be a participant token; `None` for any other JWT.
+    pub kid: Option<String>,
+    pub subject: Option<String>,
+    pub expires: Timestamp,
+}
+
+impl Unverified {
+    /// Reads a JWT without verifying it. Returns `None` if the text is not a JWT.
+    pub fn read(token: &str) -> Option<Unverified> {
+        let claims = jsonwebtoken::dangerous::insecure_decode_claims::<Value>(token).ok()?;
+        Some(Unverified {
+            kid: key_id(token).ok(),
+            subject: claims["sub"].as_str().map(str::to_owned),
+            expires: claims["exp"].as_f64().map_or(NEVER, |seconds| NumericDate::from(seconds).0),
+        })
+    }
+}
+
 /// Looks up signing keys by id.
 pub trait KeyLookup {
     fn key(&self, kid: &str) -> Option<TokenKey>;
+
+    /// Returns the kind of the key with this id.
+    fn kind(&self, _kid: &str) -> KeyKind {
+        KeyKind::BuiltIn
+    }
 
     /// Returns the name of this cluster, as expected in the `aud` (audience) claim of tokens. A token whose `aud` does
     /// not contain this name is refused. A token without `aud` is accepted. The default is `None`, which means that
@@ -105,7 +164,8 @@ pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
         sub: key.project.to_string(),
         kid: Some(key.kid.clone()),
         version: env!("CARGO_PKG_VERSION").into(),
-        exp: NumericDate(now.plus_ms(lifetime_ms)),
+        jti: now.0.to_string(),
+        exp: Some(NumericDate(now.plus_ms(lifetime_ms))),
         nbf: None,
     };
     let header = Header { kid: Some(key.kid.clone()), ..Header::new(Algorithm::HS256) };
@@ -125,7 +185,7 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
         .map_err(|_| TokenError::Invalid)?;
     // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
-    if token.header.crit.is_some() || token.claims.sub != key.project.as_str() {
+    if token.header.crit.is_some() || !token.claims.follows_rules_of(keys.kind(&key.kid), &key.project) {
         return Err(TokenError::Invalid);
     }
     token.claims.checked(key.project, now)
@@ -138,6 +198,7 @@ fn validation(audience: Option<&str>) -> Validation {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_exp = false;
     validation.validate_nbf = false;
+    validation.required_spec_claims.clear();
     match audience {
         Some(audience) => validation.set_audience(&[audience]),
         None => validation.validate_aud = false,
@@ -178,7 +239,12 @@ struct TokenClaims {
     /// with any `version`.
     #[serde(skip_deserializing)]
     version: String,
-    exp: NumericDate,
+    /// The time of creation in milliseconds. Without this claim, a token that replaces a revoked token within the same
+    /// second would equal the revoked token. Ignored when a token is parsed.
+    #[serde(skip_deserializing)]
+    jti: String,
+    #[serde(default)]
+    exp: Option<NumericDate>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     nbf: Option<NumericDate>,
 }
@@ -210,8 +276,19 @@ struct Grant {
 }
 
 impl TokenClaims {
+    fn follows_rules_of(&self, kind: KeyKind, project: &ProjectId) -> bool {
+        let names_project =
+            self.sub == project.as_str() || (kind != KeyKind::BuiltIn && self.sub == project_uuid(project).to_string());
+        let mut sections =
+            self.grants.iter().filter(|grant| grant.name == "api").filter_map(|api| api.scope.as_object());
+        let has_list_as_section = sections.any(|sections| sections.values().any(Value::is_array));
+        names_project
+            && (self.exp.is_some() || kind == KeyKind::MeshAgent)
+            && (!has_list_as_section || kind == KeyKind::BuiltIn)
+    }
+
     fn checked(self, project: ProjectId, now: Timestamp) -> Result<Claims, TokenError> {
-        let NumericDate(expires) = self.exp;
+        let expires = self.exp.map_or(NEVER, |NumericDate(expires)| expires);
         if now >= expires {
             return Err(TokenError::Expired);
         }

@@ -39,6 +39,8 @@ fn spec() -> TokenSpec {
             messaging: MessagingRights { broadcast: false, list: true, send: true, read: false },
             sync: PathRights::Paths(vec![GrantedPath { pattern: "notes/*".into(), read_only: true }]),
             state: PathRights::Paths(vec![GrantedPath { pattern: "locks/*".into(), read_only: false }]),
+            ..Rights::from_scopes(&["files.read=in/*", "calls.call=math", "calls.serve", "secrets=db/*", "keys"])
+                .expect("scopes")
         },
         lifetime: HOUR,
     }

@@ -1,0 +1,134 @@
+//! Writes and verifies room keys and invites.
+//!
+//! A room key is a prefix and 48 or 64 hexadecimal digits:
+//!
+//! ```text
+//! slot:u16 room:u64 invite:1 bit number:31 bits  signature: 10 or 18 bytes
+//! ```
+//!
+//! The key states where its record is, so a gateway finds the room without an index. The signature lets the gateway
+//! refuse a forged key without asking a host. Whoever creates a key chooses its prefix, so that the key can look like
+//! the credentials of another product.
+
+use conclave_types::{RoomNumber, RoomUid, Slot};
+
+use crate::{RootKey, api_key, seal};
+
+/// Highest number of a key in a room.
+pub const MAX_NUMBER: u32 = INVITE_BIT - 1;
+/// The rule for a prefix, as a validation error states it.
+pub const PREFIX_RULE: &str =
+    "must be 2 to 16 characters of a-z and _, begin with a letter, end with _, and not begin with ck_";
+
+const LABEL: &[u8] = b"conclave room key 1";
+const INVITE_BIT: u32 = 1 << 31;
+const ADDRESS_BYTES: usize = 14;
+const SHORT_BYTES: usize = 24;
+const LONG_BYTES: usize = 32;
+
+/// Identifies a room key, or the invite that stands for the key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct RoomKeyId {
+    pub room: RoomUid,
+    /// The key's number in its room, at most [`MAX_NUMBER`].
+    pub number: u32,
+    pub is_invite: bool,
+}
+
+/// The length of a written room key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum KeyLength {
+    /// 48 digits, with a signature of 80 bits.
+    Short,
+    /// 64 digits, with a signature of 144 bits.
+    Long,
+}
+
+/// Checks a prefix against [`PREFIX_RULE`].
+pub fn is_valid_prefix(prefix: &str) -> bool {
+    (2..=16).contains(&prefix.len())
+        && prefix.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')
+        && !prefix.starts_with('_')
+        && prefix.ends_with('_')
+        && !prefix.starts_with(api_key::PREFIX)
+}
+
+impl RoomKeyId {
+    /// Returns the key as its holder sends it. `prefix` must be [valid](is_valid_prefix).
+    pub fn write(self, root: &RootKey, prefix: &str, length: KeyLength) -> String {
+        let number = self.number | if self.is_invite { INVITE_BIT } else { 0 };
+        let address =
+            [&self.room.slot.0.to_be_bytes()[..], &self.room.number.0.to_be_bytes(), &number.to_be_bytes()].concat();
+        let bytes = if length == KeyLength::Short { SHORT_BYTES } else { LONG_BYTES };
+        let tag = seal::tag(&root.0, LABEL, &signed_bytes(&address, bytes, prefix));
+        format!("{prefix}{}{}", hex::encode(address), hex::encode(&tag[..bytes - ADDRESS_BYTES]))
+    }
+
+    /// Returns the id in a written key, or `None` if the text is not a room key or invite of this cluster.
+    pub fn verify(root: &RootKey, text: &str) -> Option<RoomKeyId> {
+        let (prefix, digits) = text.split_at(text.rfind('_')? + 1);
+        if !is_valid_prefix(prefix) || ![2 * SHORT_BYTES, 2 * LONG_BYTES].contains(&digits.len()) {
+            return None;
+        }
+        let bytes = hex::decode(digits).ok()?;
+        let (address, signature) = bytes.split_at(ADDRESS_BYTES);
+        if !seal::begins_tag(&root.0, LABEL, &signed_bytes(address, bytes.len(), prefix), signature) {
+            return None;
+        }
+        let (slot, rest) = address.split_first_chunk()?;
+        let (room, number) = rest.split_first_chunk()?;
+        let number = u32::from_be_bytes(number.try_into().ok()?);
+        let room = RoomUid { slot: Slot(u16::from_be_bytes(*slot)), number: RoomNumber(u64::from_be_bytes(*room)) };
+        Some(RoomKeyId { room, number: number & MAX_NUMBER, is_invite: number & INVITE_BIT != 0 })
+    }
+}
+
+/// Returns the input of the signature. It includes the length, so that a long key cannot be cut to a short one.
+fn signed_bytes(address: &[u8], key_bytes: usize, prefix: &str) -> Vec<u8> {
+    [address, &[key_bytes as u8], prefix.as_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const ROOT: RootKey = RootKey([1; 32]);
+    const ID: RoomKeyId =
+        RoomKeyId { room: RoomUid { slot: Slot(3), number: RoomNumber(4) }, number: 5, is_invite: false };
+
+    proptest! {
+        #[test]
+        fn written_key_verifies_until_one_digit_changes(
+            slot: u16, room: u64, number in 0..=MAX_NUMBER, is_invite: bool, short: bool, at: prop::sample::Index,
+        ) {
+            let id = RoomKeyId { room: RoomUid { slot: Slot(slot), number: RoomNumber(room) }, number, is_invite };
+            let mut key = id.write(&ROOT, "mc_inv_", if short { KeyLength::Short } else { KeyLength::Long });
+            prop_assert_eq!(key.len() - 7, if short { 48 } else { 64 });
+            prop_assert_eq!(RoomKeyId::verify(&ROOT, &key), Some(id));
+            let at = 7 + at.index(key.len() - 7);
+            key.replace_range(at..=at, if &key[at..=at] == "0" { "1" } else { "0" });
+            prop_assert_eq!(RoomKeyId::verify(&ROOT, &key), None);
+        }
+
+        #[test]
+        fn arbitrary_text_is_no_key(text in "[a-z_]{0,6}[0-9a-fé_]{0,70}") {
+            prop_assert_eq!(RoomKeyId::verify(&ROOT, &text), None);
+        }
+    }
+
+    #[test]
+    fn key_with_another_prefix_length_or_cluster_is_refused() {
+        let key = ID.write(&ROOT, "view_", KeyLength::Long);
+        assert_eq!(RoomKeyId::verify(&ROOT, &key.replace("view_", "room_")), None);
+        assert_eq!(RoomKeyId::verify(&ROOT, &key[..5 + 48]), None);
+        assert_eq!(RoomKeyId::verify(&RootKey([2; 32]), &key), None);
+    }
+
+    /// Users hold these keys, so the format must never change. Python's `hmac` computed the expected value.
+    #[test]
+    fn written_key_has_a_fixed_format() {
+        assert_eq!(ID.write(&ROOT, "as_", KeyLength::Short), "as_00030000000000000004000000053d82801cb9b7dd7b41f1");
+    }
+}

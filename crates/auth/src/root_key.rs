@@ -1,0 +1,123 @@
+//! Derives the secrets of API keys, room keys and the operator, and encrypts the secrets of rooms.
+//!
+//! Everything here follows from one root key. Nodes compute the root key from the cluster token, which is in their
+//! configuration and not in their data folders. A copy of a host's disk therefore reveals none of these secrets.
+
+use std::fmt;
+
+use chacha20poly1305::aead::{Aead, Payload};
+use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
+use conclave_types::{EntryKey, ProjectId, RoomUid};
+
+use crate::seal;
+
+/// Length of the random nonce that [`RootKey::encrypt_secret`] needs.
+pub const NONCE_BYTES: usize = 24;
+/// First byte of an encrypted secret. It names the cipher and the layout: this byte, the nonce, the ciphertext.
+const SECRET_FORMAT: u8 = 1;
+
+/// The key from which a cluster derives all its other secrets.
+#[derive(Clone, PartialEq, Eq)]
+pub struct RootKey(pub(crate) [u8; 32]);
+
+/// The place of a secret. An encrypted value can be decrypted only at the place that it was encrypted for.
+#[derive(Debug, Clone, Copy)]
+pub struct SecretPlace<'a> {
+    pub project: &'a ProjectId,
+    pub room: RoomUid,
+    pub name: &'a EntryKey,
+}
+
+impl RootKey {
+    pub fn new(bytes: [u8; 32]) -> Self {
+        RootKey(bytes)
+    }
+
+    /// Returns the secret of the signing key with this id. The bytes of the text sign tokens.
+    pub fn signing_secret(&self, kid: &str) -> String {
+        hex::encode(seal::tag(&self.0, b"conclave signing key 1", kid.as_bytes()))
+    }
+
+    /// Checks in constant time that `secret` is the [signing secret](Self::signing_secret) of the key `kid`.
+    pub fn is_signing_secret(&self, kid: &str, secret: &str) -> bool {
+        let mut tag = [0; 32];
+        hex::decode_to_slice(secret, &mut tag).is_ok()
+            && seal::begins_tag(&self.0, b"conclave signing key 1", kid.as_bytes(), &tag)
+    }
+
+    /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
+    pub fn encrypt_secret(&self, place: SecretPlace<'_>, nonce: [u8; NONCE_BYTES], value: &[u8]) -> Vec<u8> {
+        let payload = Payload { msg: value, aad: &place.to_bytes() };
+        let encrypted = self.cipher(place.project).encrypt(&nonce.into(), payload);
+        [&[SECRET_FORMAT], &nonce[..], &encrypted.expect("a secret is far below the cipher's limit")].concat()
+    }
+
+    /// Decrypts a secret. Returns `None` if the bytes were changed, or were encrypted for another place or cluster.
+    pub fn decrypt_secret(&self, place: SecretPlace<'_>, stored: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
+        self.cipher(place.project).decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &place.to_bytes() }).ok()
+    }
+
+    fn cipher(&self, project: &ProjectId) -> XChaCha20Poly1305 {
+        XChaCha20Poly1305::new(&seal::tag(&self.0, b"conclave project secrets 1", project.as_bytes()).into())
+    }
+}
+
+impl SecretPlace<'_> {
+    fn to_bytes(self) -> Vec<u8> {
+        [&self.room.slot.0.to_be_bytes()[..], &self.room.number.0.to_be_bytes(), self.name.as_bytes()].concat()
+    }
+}
+
+impl fmt::Debug for RootKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("RootKey")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_types::{RoomNumber, Slot};
+
+    use super::*;
+
+    const ROOT: RootKey = RootKey([1; 32]);
+    const ROOM: RoomUid = RoomUid { slot: Slot(3), number: RoomNumber(4) };
+
+    #[test]
+    fn secret_is_decrypted_only_unchanged_at_its_place_in_its_cluster() {
+        let (project, name) = ("acme".parse().unwrap(), "db/password".parse().unwrap());
+        let place = SecretPlace { project: &project, room: ROOM, name: &name };
+        let stored = ROOT.encrypt_secret(place, [2; NONCE_BYTES], b"hunter2");
+        assert_eq!(ROOT.decrypt_secret(place, &stored).unwrap(), b"hunter2");
+        assert!(!stored.windows(7).any(|part| part == b"hunter2"));
+
+        let (other_project, other_name) = ("other".parse().unwrap(), "db/user".parse().unwrap());
+        let other_room = RoomUid { number: RoomNumber(5), ..ROOM };
+        for other in [
+            SecretPlace { project: &other_project, ..place },
+            SecretPlace { room: other_room, ..place },
+            SecretPlace { name: &other_name, ..place },
+        ] {
+            assert_eq!(ROOT.decrypt_secret(other, &stored), None, "{other:?}");
+        }
+        assert_eq!(RootKey([9; 32]).decrypt_secret(place, &stored), None);
+        for position in 0..stored.len() {
+            let mut changed = stored.clone();
+            changed[position] ^= 1;
+            assert_eq!(ROOT.decrypt_secret(place, &changed), None, "byte {position}");
+            assert_eq!(ROOT.decrypt_secret(place, &stored[..position]), None, "{position} bytes");
+        }
+    }
+
+    /// Users hold these secrets, so the derivation must never change. Python's `hmac` computed the expected value.
+    #[test]
+    fn signing_secret_has_a_fixed_derivation_and_only_the_whole_secret_verifies() {
+        let secret = ROOT.signing_secret("a");
+        assert_eq!(secret, "90310e04f8c243ceebe0ad952a4b910559bfbb95bd880848601827e84d589f35");
+        assert!(ROOT.is_signing_secret("a", &secret));
+        for (kid, secret) in [("b", &secret[..]), ("a", &secret[..62]), ("a", "")] {
+            assert!(!ROOT.is_signing_secret(kid, secret), "{kid} {secret}");
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! Converts the sections of a token's `api` grant that version 0.1.0 ignored: files, calls, secrets and keys.
+//!
+//! Tokens with any content in these sections were valid then, and must stay valid. A section that cannot be read
+//! therefore grants nothing, and does not make the token invalid.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{KeyGrant, KeyValueRightsJson, granted, path_rights_from_grants, section_for_path_rights};
+use crate::claims::{CallRights, GrantedPath, PathPattern, PathRights, Rights};
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct LaterSections {
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    files: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    calls: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    secrets: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    keys: Option<Value>,
+    /// MeshAgent's name for `files`. Its paths are prefixes even without `*`.
+    #[serde(skip_serializing, default)]
+    storage: Option<Value>,
+    /// MeshAgent's name for `calls`.
+    #[serde(skip_serializing, default)]
+    agents: Option<Value>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct CallsSection {
+    /// Names of toolkits; absent for all.
+    #[serde(default)]
+    call: Option<Vec<String>>,
+    #[serde(default = "granted")]
+    serve: bool,
+}
+
+#[derive(Deserialize)]
+struct AgentsSection {
+    #[serde(default = "granted")]
+    use_tools: bool,
+    #[serde(default)]
+    allowed_toolkits: Option<Vec<String>>,
+    #[serde(default = "granted")]
+    register_public_toolkit: bool,
+}
+
+impl LaterSections {
+    /// Returns rights in which only the permissions of these sections are set.
+    pub(super) fn rights(&self) -> Rights {
+        let files = match &self.files {
+            Some(_) => paths(&self.files),
+            None => as_prefixes(paths(&self.storage)),
+        };
+        let calls = match &self.calls {
+            Some(_) => read(&self.calls),
+            None => read(&self.agents).map(|agents: AgentsSection| CallsSection {
+                call: if agents.use_tools { agents.allowed_toolkits } else { Some(Vec::new()) },
+                serve: agents.register_public_toolkit,
+            }),
+        };
+        let calls = calls.map_or_else(CallRights::default, |section| CallRights {
+            call: match section.call.as_deref() {
+                Some([]) => PathRights::None,
+                _ => path_rights_from_grants(&section.call, |name| (name, false)),
+            },
+            serve: section.serve,
+        });
+        Rights { files, calls, secrets: paths(&self.secrets), keys: self.keys == Some(json!({})), ..Rights::default() }
+    }
+
+    pub(super) fn of(rights: &Rights) -> LaterSections {
+        let paths = |rights| {
+            let grant = |path, read_only| KeyGrant { path, read_only };
+            section_for_path_rights(rights, grant, |paths| json!(KeyValueRightsJson { paths }))
+        };
+        let call = section_for_path_rights(&rights.calls.call, |name, _| name, |names| names);
+        let calls = CallsSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
+        LaterSections {
+            files: paths(&rights.files),
+            calls: (rights.calls != CallRights::default()).then(|| json!(calls)),
+            secrets: paths(&rights.secrets),
+            keys: rights.keys.then(|| json!({})),
+            storage: None,
+            agents: None,
+        }
+    }
+}
+
+/// Reads a section that is a JSON object. Serde would also read a struct from an array.
+fn read<T: DeserializeOwned>(section: &Option<Value>) -> Option<T> {
+    T::deserialize(section.as_ref().filter(|section| section.is_object())?).ok()
+}
+
+fn paths(section: &Option<Value>) -> PathRights {
+    read(section).map_or(PathRights::None, |section: KeyValueRightsJson| {
+        path_rights_from_grants(&section.paths, |grant| (&grant.path, grant.read_only))
+    })
+}
+
+fn as_prefixes(rights: PathRights) -> PathRights {
+    let PathRights::Paths(paths) = rights else { return rights };
+    let as_prefix = |GrantedPath { pattern, read_only }: GrantedPath| GrantedPath {
+        pattern: PathPattern::Prefix(pattern.to_string()),
+        read_only,
+    };
+    PathRights::Paths(paths.into_iter().map(as_prefix).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::ApiGrantJson;
+    use super::*;
+
+    fn scopes(grant: Value) -> Vec<String> {
+        ApiGrantJson::deserialize(grant).unwrap().rights().unwrap().to_scopes()
+    }
+
+    #[test]
+    fn each_scope_survives_a_token() {
+        for scope in crate::scope_names::SCOPES.split(", ").map(str::to_lowercase) {
+            assert_eq!(scopes(json!(ApiGrantJson::of(&Rights::from_scopes(&[&scope]).unwrap()))), [scope]);
+        }
+    }
+
+    #[test]
+    fn meshagent_sections_grant_files_and_calls() {
+        assert_eq!(scopes(json!({"storage": {}, "agents": {}})), ["calls.serve", "files", "calls.call"]);
+        let storage = json!({"paths": [{"path": "in/", "read_only": true}]});
+        let agents = json!({"allowed_toolkits": ["math"], "register_public_toolkit": false, "call": true});
+        assert_eq!(scopes(json!({"storage": storage, "agents": agents})), ["files.read=in/*", "calls.call=math"]);
+        assert_eq!(scopes(json!({"agents": {"use_tools": false}})), ["calls.serve"]);
+    }
+
+    #[test]
+    fn unreadable_sections_grant_nothing_and_leave_the_token_valid() {
+        for section in ["files", "calls", "secrets", "keys", "storage"] {
+            for content in
+                [json!([]), json!(true), json!(null), json!({"path": []}), json!({"request_oauth_token": []})]
+            {
+                assert_eq!(scopes(json!({section: content, "sync": {}})), ["sync"], "{section}: {content}");
+            }
+        }
+    }
+}
