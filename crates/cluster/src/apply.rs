@@ -8,6 +8,7 @@ use std::fmt;
 
 use conclave_types::{ClusterUuid, Epoch, FeatureLevel, NodeUuid, ProjectId, ReplicaId, ShardId};
 
+use crate::access::{self, Access, AccessRefusal};
 use crate::command::{Bootstrap, MetaCommand, PlannedShard};
 use crate::identity::store::FIRST_STORE;
 use crate::table::{
@@ -16,6 +17,7 @@ use crate::table::{
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "the table changes rarely, and callers unpack the result at once")]
 pub enum Applied {
     Changed(ClusterTable),
     /// The table is already in the state that the command asks for.
@@ -47,6 +49,8 @@ pub enum MetaRefusal {
     KeyTaken(KeyId),
     #[error("the cluster's table has changed since its nodes were asked which feature level they understand")]
     TableChanged,
+    #[error(transparent)]
+    Access(#[from] AccessRefusal),
     #[error(transparent)]
     Invalid(#[from] TableError),
 }
@@ -90,6 +94,7 @@ pub fn apply(table: Option<&ClusterTable>, command: &MetaCommand) -> Result<Appl
         }
         MetaCommand::CreateTokenKey { key } => create_token_key(&mut next, key)?,
         MetaCommand::RaiseFeatureLevel { level, asked } => raise_feature_level(&mut next, *level, *asked)?,
+        MetaCommand::ChangeAccess(change) => access::apply(&mut next, change)?,
     }
     if next == *table {
         return Ok(Applied::Unchanged);
@@ -121,6 +126,7 @@ fn found(bootstrap: &Bootstrap) -> Result<ClusterTable, MetaRefusal> {
         shards,
         projects: BTreeSet::from([project]),
         token_keys: BTreeMap::from([(bootstrap.token_key.kid.clone(), bootstrap.token_key.clone())]),
+        access: Access::default(),
     };
     table.check()?;
     Ok(table)

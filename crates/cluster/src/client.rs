@@ -28,7 +28,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// HTTP/2 ping interval and ping timeout. Without pings an idle stream would not detect a dead host.
 const KEEPALIVE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(3));
-/// Maximum size of a gRPC response from the metadata service. An encoded cluster table is smaller than 1 MiB.
+/// Maximum size of a gRPC response from the metadata service. An encoded cluster table is smaller than that:
+/// credentials take at most 2 MiB, and the names of projects and all shards about 1 MiB.
 const MAX_TABLE_BYTES: usize = 4 << 20;
 /// Maximum number of "not leader" redirects to follow before trying the next host. The limit stops hosts from
 /// redirecting to each other forever.
@@ -90,6 +91,10 @@ impl MetaClient {
     pub fn over(network: Network, token: ClusterToken) -> Self {
         let proof = proof::token_proof_header_value(&token);
         MetaClient { token, cluster: None, proof, network }
+    }
+
+    pub fn cluster_token(&self) -> &ClusterToken {
+        &self.token
     }
 
     /// Returns a copy of this client that puts the id `cluster` into each proposal. Hosts of any other cluster reject

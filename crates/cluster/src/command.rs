@@ -7,6 +7,7 @@ mod wire;
 
 use conclave_types::{ClusterUuid, FeatureLevel, NodeUuid, ProjectId, ShardId};
 
+use crate::access::ChangeAccess;
 use crate::table::{Node, Replica, Secret, TableRevision, TokenKey};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +40,7 @@ pub enum MetaCommand {
         /// refused if the table has changed since, because a new host may have joined.
         asked: TableRevision,
     },
+    ChangeAccess(Box<ChangeAccess>),
 }
 
 /// Command that creates the cluster table. The command already lists the hosts of every shard, so the state machine

@@ -1,4 +1,4 @@
-//! Cluster metadata: the nodes, the placement of shards, the projects and the token keys.
+//! Cluster metadata: the nodes, the placement of shards, the projects and their credentials.
 //!
 //! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches it. Only
 //! [`MetaCommand`]s change the table, and decisions are made by the proposer, not when a command is applied.
@@ -10,6 +10,7 @@
 //! identity), [`founding`] (cluster creation), [`membership`] (syncing Raft membership with the table), and [`cluster`]
 //! (the entry point for a host).
 
+pub mod access;
 pub mod apply;
 pub mod client;
 pub mod cluster;

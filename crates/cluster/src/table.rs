@@ -10,8 +10,12 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use conclave_proto::internal::v1::ApiKeyRecord;
+use conclave_proto::v1::ApiKeyFormat;
 use conclave_types::limits::MAX_SHARDS;
 use conclave_types::{ClusterUuid, Epoch, FeatureLevel, GroupId, NodeUuid, ProjectId, ReplicaId, ShardId};
+
+use crate::access::Access;
 
 /// First replica id that the cluster table allocates. Lower ids are reserved for the initial metadata replicas, which
 /// take their ids from their host's position in the list of initial hosts.
@@ -47,7 +51,9 @@ pub struct ClusterTable {
     /// All shards, indexed by shard id. Their number is a power of two and never changes.
     pub shards: Vec<Shard>,
     pub projects: BTreeSet<ProjectId>,
+    /// The built-in signing keys. Unlike API keys, they are stored with their secrets.
     pub token_keys: BTreeMap<KeyId, TokenKey>,
+    pub access: Access,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -219,6 +225,15 @@ impl ClusterTable {
         self.token_keys.get(kid)
     }
 
+    /// Describes a project's built-in keys in the form of API keys. If such a key has an end, [`Access`] has a newer record.
+    pub fn built_in_keys(&self, project: &ProjectId) -> impl Iterator<Item = ApiKeyRecord> {
+        self.token_keys.values().filter(move |key| key.project == *project).map(|key| ApiKeyRecord {
+            kid: key.kid.to_string(),
+            format: ApiKeyFormat::BuiltIn.into(),
+            ..Default::default()
+        })
+    }
+
     /// Checks the table's invariants.
     pub fn check(&self) -> Result<(), TableError> {
         let count = self.shards.len();
@@ -342,6 +357,7 @@ pub(crate) mod tests {
                 .collect(),
             projects: BTreeSet::from([project.clone()]),
             token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+            access: Access::default(),
         }
     }
 

@@ -86,6 +86,11 @@ impl TableClient {
         self.table.clone()
     }
 
+    /// Returns the client through which this follower calls hosts. The client can also propose changes to the table.
+    pub fn meta_client(&self) -> MetaClient {
+        self.follower.client.clone()
+    }
+
     /// Returns a watch on the shard leaders that the hosts have reported.
     pub fn leaders(&self) -> watch::Receiver<Arc<LeaderHints>> {
         self.leaders.clone()

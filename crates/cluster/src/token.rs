@@ -9,6 +9,8 @@ use std::str::FromStr;
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
 
+use crate::ClusterTable;
+
 /// Allowed token length in bytes: long enough not to be guessed, short enough for a command-line flag.
 const LENGTH: std::ops::RangeInclusive<usize> = 16..=1_024;
 
@@ -33,6 +35,8 @@ pub(crate) enum Purpose {
     Probe,
     /// The proof stored in a data folder, to recognize the token at the next start.
     Folder,
+    /// The root key, which is never sent or stored.
+    RootKey,
 }
 
 impl ClusterToken {
@@ -46,6 +50,12 @@ impl ClusterToken {
     /// Returns the proof that peers exchange in the transport's handshake.
     pub fn peer_proof(&self) -> [u8; 32] {
         self.proof(Purpose::Peer, &[])
+    }
+
+    /// Returns the key from which the secrets of API keys and rooms are derived. It takes both this token and the
+    /// cluster table's random secret, so neither a stolen disk nor a guessed token is enough to compute it.
+    pub fn root_key(&self, table: &ClusterTable) -> [u8; 32] {
+        self.proof(Purpose::RootKey, &[table.secret.bytes()])
     }
 
     pub(crate) fn proof(&self, purpose: Purpose, parts: &[&[u8]]) -> [u8; 32] {
@@ -64,6 +74,7 @@ impl ClusterToken {
             Purpose::Meta => b"conclave meta 1",
             Purpose::Probe => b"conclave probe 1",
             Purpose::Folder => b"conclave folder 1",
+            Purpose::RootKey => b"conclave root key 1",
         });
         for part in parts {
             // Prefix each part with its length, so that ("ab", "c") and ("a", "bc") give different HMACs.

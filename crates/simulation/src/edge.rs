@@ -15,7 +15,7 @@ pub async fn run(settings: Arc<Settings>, clock: MachineClock, seed: u64) -> tur
     let client = MetaClient::over(settings.network.clone(), settings.token.clone());
     let table = TableClient::start_with_meta_client(settings.hosts.clone(), client);
     let options = GatewayOptions { seed, network: settings.network.clone(), ..GatewayOptions::default() };
-    let gateway = Gateway::new(options, table.table(), table.leaders(), Arc::new(clock));
+    let gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), Arc::new(clock));
     let incoming = wire::listen(settings.trace.clone()).await?;
     gateway.serve(incoming, CancellationToken::new()).await;
     Ok(())

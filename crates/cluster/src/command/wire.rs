@@ -6,6 +6,7 @@ use conclave_types::{ClusterUuid, FeatureLevel, ShardId};
 use prost::Message;
 
 use super::{Bootstrap, MetaCommand, PlannedShard};
+use crate::access::ChangeAccess;
 use crate::table::wire::{node_uuid, project, store, to_u32, uuid};
 use crate::table::{Node, Replica, Secret, TableError, TableRevision, TokenKey};
 
@@ -42,6 +43,7 @@ impl MetaCommand {
             MetaCommand::RaiseFeatureLevel { level, asked } => {
                 Command::RaiseFeatureLevel(wire::RaiseFeatureLevel { feature_level: level.0, table_revision: asked.0 })
             }
+            MetaCommand::ChangeAccess(change) => Command::ChangeAccess(change.to_wire()),
         };
         wire::MetaCommand { command: Some(command) }
     }
@@ -59,6 +61,7 @@ impl MetaCommand {
             Command::ActivateShard(activate) => MetaCommand::ActivateShard { shard: shard(activate.shard)? },
             Command::CreateProject(create) => MetaCommand::CreateProject { project: project(&create.project)? },
             Command::CreateTokenKey(create) => MetaCommand::CreateTokenKey { key: token_key(create.token_key)? },
+            Command::ChangeAccess(change) => MetaCommand::ChangeAccess(Box::new(ChangeAccess::from_wire(change)?)),
             Command::RaiseFeatureLevel(raise) => MetaCommand::RaiseFeatureLevel {
                 level: level(raise.feature_level)?,
                 asked: TableRevision(raise.table_revision),

@@ -10,6 +10,7 @@ use prost::Message;
 use crate::identity::store::FIRST_STORE;
 
 use super::{ClusterTable, Node, NodeState, Replica, Secret, Shard, ShardState, TableError, TableRevision, TokenKey};
+use crate::access::Access;
 
 impl ClusterTable {
     pub fn encode(&self) -> Vec<u8> {
@@ -35,6 +36,7 @@ impl ClusterTable {
             shards: self.shards.iter().map(Shard::to_wire).collect(),
             projects: self.projects.iter().map(ToString::to_string).collect(),
             token_keys: self.token_keys.values().map(TokenKey::to_wire).collect(),
+            access: self.access.to_wire(),
         }
     }
 
@@ -56,6 +58,7 @@ impl ClusterTable {
             token_keys: unique("token_keys", table.token_keys.into_iter().map(TokenKey::from_wire), |key| {
                 key.kid.clone()
             })?,
+            access: Access::from_wire(table.access)?,
         };
         table.check()?;
         Ok(table)

@@ -1,0 +1,131 @@
+//! The part of the cluster table that decides which credentials each project accepts: API keys, revocations and
+//! identity providers. It holds no secret.
+
+mod change;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use conclave_proto::internal::v1::{self as wire, ApiKeyRecord};
+use conclave_proto::v1::IdentityProvider;
+use conclave_types::{ProjectId, Timestamp};
+
+use crate::table::{TableError, wire::project};
+pub(crate) use change::apply;
+pub use change::{AccessRefusal, ChangeAccess};
+
+/// The credentials of all projects. A project without API keys, revocations and providers has no entry.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Access {
+    projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
+    /// The project of each key id. Computed from `projects`.
+    key_owners: BTreeMap<String, ProjectId>,
+    /// The project and provider id for each issuer and audience. Computed from `projects`.
+    provider_owners: BTreeMap<(String, String), (ProjectId, String)>,
+}
+
+// The protobuf messages do not implement `Eq`, but they contain no floating-point numbers.
+impl Eq for Access {}
+
+/// The credentials of one project.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct ProjectAccess {
+    /// API keys by their ids, including keys that have ended recently.
+    pub keys: BTreeMap<String, ApiKeyRecord>,
+    pub revoked_participants: BTreeSet<String>,
+    /// The expiry time of each revoked token, by token id.
+    pub revoked_tokens: BTreeMap<[u8; 16], Timestamp>,
+    /// Identity providers by their ids.
+    pub providers: BTreeMap<String, Arc<IdentityProvider>>,
+}
+
+static EMPTY: ProjectAccess = ProjectAccess {
+    keys: BTreeMap::new(),
+    revoked_participants: BTreeSet::new(),
+    revoked_tokens: BTreeMap::new(),
+    providers: BTreeMap::new(),
+};
+
+/// True if the key was revoked, or if its end is not after `now`.
+pub fn has_ended(key: &ApiKeyRecord, now: Timestamp) -> bool {
+    key.revoked || key.ends_ms.is_some_and(|end| end <= now.0)
+}
+
+impl Access {
+    /// Returns a project's credentials; they are empty for an unknown project.
+    pub fn of(&self, project: &ProjectId) -> &ProjectAccess {
+        self.projects.get(project).map_or(&EMPTY, |access| access)
+    }
+
+    /// Finds an API key in any project.
+    pub fn key(&self, kid: &str) -> Option<(&ProjectId, &ApiKeyRecord)> {
+        let project = self.key_owners.get(kid)?;
+        Some((project, self.of(project).keys.get(kid)?))
+    }
+
+    /// Finds the identity provider for this issuer and audience. Returns its project, its id and its settings.
+    pub fn provider(&self, issuer: &str, audience: &str) -> Option<(&ProjectId, &str, &Arc<IdentityProvider>)> {
+        let (project, id) = self.provider_owners.get(&(issuer.to_owned(), audience.to_owned()))?;
+        Some((project, id, self.of(project).providers.get(id)?))
+    }
+
+    fn new(mut projects: BTreeMap<ProjectId, Arc<ProjectAccess>>) -> Access {
+        projects.retain(|_, access| **access != EMPTY);
+        let (mut key_owners, mut provider_owners) = (BTreeMap::new(), BTreeMap::new());
+        for (project, access) in &projects {
+            key_owners.extend(access.keys.keys().map(|kid| (kid.clone(), project.clone())));
+            for (id, provider) in &access.providers {
+                let tokens = (provider.issuer.clone(), provider.audience.clone());
+                provider_owners.insert(tokens, (project.clone(), id.clone()));
+            }
+        }
+        Access { projects, key_owners, provider_owners }
+    }
+
+    pub(crate) fn to_wire(&self) -> Vec<wire::ProjectAccess> {
+        self.projects.iter().map(|(project, access)| access.to_wire(project)).collect()
+    }
+
+    pub(crate) fn from_wire(projects: Vec<wire::ProjectAccess>) -> Result<Access, TableError> {
+        let read =
+            |access: wire::ProjectAccess| Ok((project(&access.project)?, ProjectAccess::from_wire(access)?.into()));
+        Ok(Access::new(projects.into_iter().map(read).collect::<Result<_, TableError>>()?))
+    }
+}
+
+impl ProjectAccess {
+    fn to_wire(&self, project: &ProjectId) -> wire::ProjectAccess {
+        let token = |(id, expires): (&[u8; 16], &Timestamp)| wire::RevokedTokenRecord {
+            token_id: Bytes::copy_from_slice(id),
+            expires_ms: expires.0,
+        };
+        let provider = |(id, settings): (&String, &Arc<IdentityProvider>)| wire::ProviderRecord {
+            id: id.clone(),
+            settings: Some((**settings).clone()),
+        };
+        wire::ProjectAccess {
+            project: project.to_string(),
+            keys: self.keys.values().cloned().collect(),
+            revoked_participants: self.revoked_participants.iter().cloned().collect(),
+            revoked_tokens: self.revoked_tokens.iter().map(token).collect(),
+            providers: self.providers.iter().map(provider).collect(),
+        }
+    }
+
+    fn from_wire(access: wire::ProjectAccess) -> Result<ProjectAccess, TableError> {
+        let provider = |record: wire::ProviderRecord| (record.id, Arc::new(record.settings.unwrap_or_default()));
+        Ok(ProjectAccess {
+            keys: access.keys.into_iter().map(|key| (key.kid.clone(), key)).collect(),
+            revoked_participants: access.revoked_participants.into_iter().collect(),
+            revoked_tokens: access.revoked_tokens.iter().map(revoked_token).collect::<Result<_, _>>()?,
+            providers: access.providers.into_iter().map(provider).collect(),
+        })
+    }
+}
+
+fn revoked_token(record: &wire::RevokedTokenRecord) -> Result<([u8; 16], Timestamp), TableError> {
+    Ok((crate::table::wire::uuid("token_id", &record.token_id)?, Timestamp(record.expires_ms)))
+}

@@ -1,0 +1,192 @@
+//! Applies a change of a project's credentials to the cluster table.
+//!
+//! Every replica must reach the same table, so the limits and periods here may change only with a new feature level.
+
+use std::sync::Arc;
+
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::internal::v1::{self as wire, ApiKeyRecord, EndKey, ProviderRecord};
+use conclave_proto::v1::ApiKeyFormat;
+use conclave_types::limits::{
+    MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_IDENTITY_PROVIDERS, MAX_REVOKED_PARTICIPANTS, MAX_REVOKED_TOKENS,
+};
+use conclave_types::{FeatureLevel, ProjectId, Timestamp};
+use prost::Message;
+
+use super::{Access, ProjectAccess, has_ended, revoked_token};
+use crate::apply::MetaRefusal;
+use crate::table::{ClusterTable, KeyId, TableError, wire::project};
+
+const HOUR_MS: u64 = 60 * 60 * 1_000;
+/// Time for which an ended key stays in the table, so that its users learn why they are refused.
+const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
+/// Time for which a revoked token stays in the table after its expiry, because the clocks of gateways differ.
+const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
+/// Size up to which keys and providers may fill the table. The rest of `MAX_ACCESS_BYTES` is kept for revocations.
+const MAX_BYTES_BEFORE_REVOCATIONS: usize = MAX_ACCESS_BYTES / 4 * 3;
+
+/// A command that changes the credentials of one project.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ChangeAccess {
+    pub project: ProjectId,
+    /// The proposer's wall clock.
+    pub now: Timestamp,
+    pub change: Change,
+}
+
+// The protobuf messages do not implement `Eq`, but they contain no floating-point numbers.
+impl Eq for ChangeAccess {}
+
+/// Reason why a project's credentials cannot be changed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum AccessRefusal {
+    #[error("project {0} does not exist")]
+    UnknownProject(ProjectId),
+    #[error("the project has no key {0}, or the key has ended")]
+    UnknownKey(String),
+    #[error("another identity provider already has this issuer and audience")]
+    ProviderTaken,
+    #[error("the limit of {limit} {what} is reached")]
+    Full { what: &'static str, limit: usize },
+}
+
+impl ChangeAccess {
+    pub(crate) fn to_wire(&self) -> wire::ChangeAccess {
+        wire::ChangeAccess { project: self.project.to_string(), now_ms: self.now.0, change: Some(self.change.clone()) }
+    }
+
+    pub(crate) fn from_wire(command: wire::ChangeAccess) -> Result<Self, TableError> {
+        let change = command.change.ok_or_else(|| TableError::new("change", "is missing or unknown"))?;
+        Ok(ChangeAccess { project: project(&command.project)?, now: Timestamp(command.now_ms), change })
+    }
+}
+
+pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<(), MetaRefusal> {
+    let ChangeAccess { project, now, change } = command;
+    if table.feature_level < FeatureLevel(2) {
+        return Err(TableError::new("feature_level", "must be at least 2 to change credentials").into());
+    }
+    if !table.projects.contains(project) {
+        return Err(AccessRefusal::UnknownProject(project.clone()).into());
+    }
+    let mut access = table.access.of(project).clone();
+    let mut max_bytes = MAX_BYTES_BEFORE_REVOCATIONS;
+    match change {
+        Change::CreateKey(key) => create_key(table, &mut access, key)?,
+        Change::EndKey(end) => {
+            end_key(table, &mut access, command, end)?;
+            if end.successor.is_none() {
+                max_bytes = usize::MAX;
+            }
+        }
+        Change::RevokeToken(record) => {
+            let (id, expires) = revoked_token(record)?;
+            let kept_until = access.revoked_tokens.entry(id).or_insert(expires);
+            *kept_until = expires.max(*kept_until);
+            max_bytes = MAX_ACCESS_BYTES;
+        }
+        Change::RevokeParticipant(name) => {
+            access.revoked_participants.insert(name.clone());
+            max_bytes = MAX_ACCESS_BYTES;
+        }
+        Change::RestoreParticipant(name) => drop(access.revoked_participants.remove(name)),
+        Change::PutProvider(provider) => put_provider(&table.access, &mut access, project, provider)?,
+        Change::DeleteProvider(id) => drop(access.providers.remove(id)),
+    }
+    remove_obsolete_records(table, &mut access, *now);
+    check_counts(table.access.of(project), &access, *now)?;
+    let bytes_before = encoded_bytes(&table.access);
+    let mut projects = std::mem::take(&mut table.access.projects);
+    projects.insert(project.clone(), Arc::new(access));
+    table.access = Access::new(projects);
+    if encoded_bytes(&table.access) > max_bytes.max(bytes_before) {
+        return Err(AccessRefusal::Full { what: "bytes of credentials in the cluster", limit: max_bytes }.into());
+    }
+    Ok(())
+}
+
+fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyRecord) -> Result<(), MetaRefusal> {
+    let kid: KeyId = key.kid.parse()?;
+    // Key ids are random, so a key of this id comes from an earlier attempt of the same command.
+    if access.keys.contains_key(&key.kid) {
+        return Ok(());
+    }
+    if table.token_keys.contains_key(&kid) || table.access.key(&key.kid).is_some() {
+        return Err(MetaRefusal::KeyTaken(kid));
+    }
+    access.keys.insert(key.kid.clone(), key.clone());
+    Ok(())
+}
+
+fn end_key(
+    table: &ClusterTable,
+    access: &mut ProjectAccess,
+    command: &ChangeAccess,
+    end: &EndKey,
+) -> Result<(), MetaRefusal> {
+    let unknown = || AccessRefusal::UnknownKey(end.kid.clone());
+    let built_in = table.built_in_keys(&command.project).find(|key| key.kid == end.kid);
+    let mut key = access.keys.get(&end.kid).cloned().or(built_in).ok_or_else(unknown)?;
+    if let Some(successor) = &end.successor {
+        if has_ended(&key, command.now) && !access.keys.contains_key(&successor.kid) {
+            return Err(unknown().into());
+        }
+        create_key(table, access, successor)?;
+    }
+    key.ends_ms = Some(key.ends_ms.unwrap_or(u64::MAX).min(end.ends_ms));
+    key.revoked |= end.ends_ms <= command.now.0;
+    access.keys.insert(key.kid.clone(), key);
+    Ok(())
+}
+
+fn put_provider(
+    all: &Access,
+    access: &mut ProjectAccess,
+    project: &ProjectId,
+    provider: &ProviderRecord,
+) -> Result<(), AccessRefusal> {
+    let settings = provider.settings.clone().unwrap_or_default();
+    let holder = all.provider(&settings.issuer, &settings.audience);
+    if holder.is_some_and(|(owner, id, _)| (owner, id) != (project, &provider.id)) {
+        return Err(AccessRefusal::ProviderTaken);
+    }
+    access.providers.insert(provider.id.clone(), Arc::new(settings));
+    Ok(())
+}
+
+/// Removes expired revocations, old ended keys, and the stored secret of a built-in key that has ended.
+fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess, now: Timestamp) {
+    access.revoked_tokens.retain(|_, expires| expires.0.saturating_add(EXPIRED_TOKEN_KEPT_MS) > now.0);
+    let ended = access.keys.values().filter(|key| has_ended(key, now));
+    let mut ended: Vec<(u64, String)> = ended.map(|key| (key.ends_ms.unwrap_or_default(), key.kid.clone())).collect();
+    ended.sort_unstable();
+    for (newer, (end, kid)) in ended.iter().rev().enumerate() {
+        table.token_keys.retain(|built_in, _| built_in.as_str() != kid);
+        if newer >= MAX_API_KEYS || end.saturating_add(ENDED_KEY_KEPT_MS) <= now.0 {
+            access.keys.remove(kid);
+        }
+    }
+}
+
+/// Refuses a change that raises one of the project's counts above its limit.
+fn check_counts(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
+    let counts = |access: &ProjectAccess| {
+        let is_counted = |key: &&ApiKeyRecord| !has_ended(key, now) && key.format() != ApiKeyFormat::BuiltIn;
+        [
+            ("API keys", MAX_API_KEYS, access.keys.values().filter(is_counted).count()),
+            ("revoked tokens", MAX_REVOKED_TOKENS, access.revoked_tokens.len()),
+            ("revoked participants", MAX_REVOKED_PARTICIPANTS, access.revoked_participants.len()),
+            ("identity providers", MAX_IDENTITY_PROVIDERS, access.providers.len()),
+        ]
+    };
+    for ((_, _, before), (what, limit, after)) in counts(before).into_iter().zip(counts(after)) {
+        if after > limit.max(before) {
+            return Err(AccessRefusal::Full { what, limit });
+        }
+    }
+    Ok(())
+}
+
+fn encoded_bytes(access: &Access) -> usize {
+    access.to_wire().iter().map(Message::encoded_len).sum()
+}

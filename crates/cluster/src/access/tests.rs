@@ -1,0 +1,141 @@
+//! Tests the changes of a project's credentials.
+
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::internal::v1::{EndKey, ProviderRecord, RevokedTokenRecord};
+use conclave_types::FeatureLevel;
+use conclave_types::limits::{MAX_ACCESS_BYTES, MAX_API_KEYS, MAX_REVOKED_PARTICIPANTS};
+
+use super::*;
+use crate::apply::tests::{changed, founded};
+use crate::{Applied, ClusterTable, MetaCommand, MetaRefusal};
+
+const NOW: u64 = 1_700_000_000_000;
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+fn demo() -> ProjectId {
+    "demo".parse().unwrap()
+}
+
+fn table() -> ClusterTable {
+    ClusterTable { feature_level: FeatureLevel(2), ..founded() }
+}
+
+fn command(now: u64, change: Change) -> MetaCommand {
+    MetaCommand::ChangeAccess(Box::new(ChangeAccess { project: demo(), now: Timestamp(now), change }))
+}
+
+fn after(table: &ClusterTable, now: u64, change: Change) -> ClusterTable {
+    changed(Some(table), &command(now, change))
+}
+
+fn refusal(table: &ClusterTable, change: Change) -> MetaRefusal {
+    crate::apply::apply(Some(table), &command(NOW, change)).unwrap_err()
+}
+
+fn key(kid: &str) -> ApiKeyRecord {
+    ApiKeyRecord { kid: kid.into(), created_ms: NOW, ..Default::default() }
+}
+
+fn end(kid: &str, ends_ms: u64, successor: Option<&str>) -> Change {
+    Change::EndKey(EndKey { kid: kid.into(), ends_ms, successor: successor.map(key) })
+}
+
+fn provider(id: &str) -> Change {
+    let settings = IdentityProvider { issuer: "https://id.test".into(), audience: "app".into(), ..Default::default() };
+    Change::PutProvider(ProviderRecord { id: id.into(), settings: Some(settings) })
+}
+
+fn token(expires_ms: u64) -> Change {
+    Change::RevokeToken(RevokedTokenRecord { token_id: vec![1; 16].into(), expires_ms })
+}
+
+#[test]
+fn each_change_survives_encoding_and_repeating_it_changes_nothing() {
+    let mut table = table();
+    for change in [
+        Change::CreateKey(key("a")),
+        end("a", NOW, Some("b")),
+        end("first", NOW, None),
+        token(NOW + 1),
+        Change::RevokeParticipant("eve".into()),
+        Change::RestoreParticipant("eve".into()),
+        provider("login"),
+        Change::DeleteProvider("login".into()),
+    ] {
+        let command = command(NOW, change);
+        assert_eq!(MetaCommand::decode(&command.encode()).as_ref(), Ok(&command));
+        table = changed(Some(&table), &command);
+        assert_eq!(ClusterTable::decode(&table.encode()).as_ref(), Ok(&table));
+        assert_eq!(crate::apply::apply(Some(&table), &command), Ok(Applied::Unchanged), "{command:?}");
+    }
+}
+
+#[test]
+fn cluster_with_old_hosts_refuses_every_change() {
+    assert!(refusal(&founded(), Change::CreateKey(key("a"))).to_string().starts_with("feature_level"));
+}
+
+#[test]
+fn ending_a_key_never_extends_it_and_an_ended_key_gets_no_successor() {
+    let table = after(&after(&table(), NOW, Change::CreateKey(key("a"))), NOW, end("a", NOW + 5, None));
+    let table = after(&table, NOW, end("a", NOW + 9, Some("b")));
+    assert_eq!(table.access.key("a").unwrap().1.ends_ms, Some(NOW + 5));
+    let table = after(&table, NOW, end("a", NOW, None));
+    assert!(has_ended(table.access.key("a").unwrap().1, Timestamp(NOW - 1)), "also for a clock that is behind");
+    assert_eq!(refusal(&table, end("a", NOW + 9, Some("c"))), AccessRefusal::UnknownKey("a".into()).into());
+}
+
+#[test]
+fn built_in_key_loses_its_stored_secret_once_it_has_ended() {
+    let rotated = after(&table(), NOW, end("first", NOW + 5, Some("b")));
+    assert_eq!(rotated.token_keys.len(), 1);
+    assert!(after(&rotated, NOW + 5, Change::RevokeParticipant("eve".into())).token_keys.is_empty());
+    assert!(after(&table(), NOW, end("first", NOW, None)).token_keys.is_empty());
+}
+
+#[test]
+fn project_cannot_end_the_key_of_another_project() {
+    let other: ProjectId = "other".parse().unwrap();
+    let table = changed(Some(&table()), &MetaCommand::CreateProject { project: other.clone() });
+    let change = ChangeAccess { project: other, now: Timestamp(NOW), change: end("first", NOW, None) };
+    let refused = crate::apply::apply(Some(&table), &MetaCommand::ChangeAccess(Box::new(change)));
+    assert_eq!(refused, Err(AccessRefusal::UnknownKey("first".into()).into()));
+}
+
+#[test]
+fn expired_revocations_and_old_keys_are_removed_by_a_later_change() {
+    let table = after(&after(&table(), NOW, token(NOW + 1)), NOW, end("first", NOW, None));
+    let later = |days| after(&table, NOW + days * DAY_MS, Change::RevokeParticipant("eve".into()));
+    let counts = |table: ClusterTable| (table.access.of(&demo()).revoked_tokens.len(), table.access.key_owners.len());
+    assert_eq!([0, 1, 30].map(later).map(counts), [(1, 1), (0, 1), (0, 0)]);
+}
+
+#[test]
+fn two_providers_cannot_share_issuer_and_audience() {
+    let table = after(&table(), NOW, provider("login"));
+    assert_eq!(table.access.provider("https://id.test", "app").unwrap().1, "login");
+    assert_eq!(refusal(&table, provider("second")), AccessRefusal::ProviderTaken.into());
+}
+
+#[test]
+fn full_project_refuses_another_key_until_one_is_revoked() {
+    let create = |number: usize| Change::CreateKey(key(&number.to_string()));
+    let table = (0..MAX_API_KEYS).fold(table(), |table, number| after(&table, NOW, create(number)));
+    let full = AccessRefusal::Full { what: "API keys", limit: MAX_API_KEYS };
+    assert_eq!(refusal(&table, create(MAX_API_KEYS)), full.into());
+    after(&after(&table, NOW, end("0", NOW, None)), NOW, create(MAX_API_KEYS));
+}
+
+#[test]
+fn full_cluster_still_revokes_keys_and_restores_participants() {
+    let names = (0..MAX_REVOKED_PARTICIPANTS).map(|number| format!("{number:0128}"));
+    let full = Arc::new(ProjectAccess { revoked_participants: names.collect(), ..Default::default() });
+    let mut table = after(&table(), NOW, Change::RevokeParticipant("eve".into()));
+    let others = 0..=MAX_ACCESS_BYTES / (128 * MAX_REVOKED_PARTICIPANTS);
+    table.access.projects.extend(others.map(|number| (format!("p{number}").parse().unwrap(), full.clone())));
+    for change in [Change::CreateKey(key("a")), token(NOW + 1)] {
+        assert!(matches!(refusal(&table, change), MetaRefusal::Access(AccessRefusal::Full { .. })));
+    }
+    after(&table, NOW, end("first", NOW, None));
+    after(&table, NOW, Change::RestoreParticipant("eve".into()));
+}
