@@ -1,204 +1,90 @@
-//! Authenticates callers. The gateway verifies a caller's token, and sends hosts signed claims in place of the token.
+//! Authenticates callers. The gateway verifies a caller's credential, and sends hosts signed claims in its place.
 
-use std::pin::Pin;
+mod admit;
+mod caller;
+mod room_keys;
+
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use conclave_auth::{CLAIMS_HEADER, Claims, KeyLookup, TokenError, TokenKey};
-use conclave_cluster::{ClusterTable, TableWatch};
+use conclave_access::{Identity, Verified, Verifier};
+use conclave_cluster::{ClusterTable, MetaClient, TableWatch};
 use conclave_proto::status::ApiError;
-use conclave_types::{Clock, FeatureLevel, ProjectId};
-use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderName, HeaderValue, Request};
-use parking_lot::Mutex;
-use tonic::body::Body;
-use tower::Service;
+use conclave_types::FeatureLevel;
 
-use crate::reply::Reply;
-use crate::wire::{self, Onward};
+use crate::core::Core;
+pub use admit::{Admit, bearer};
+use caller::Revocations;
+pub use caller::{Caller, ClaimsSigner};
 
 /// Maximum time that a call waits for the gateway to receive its first token keys.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Verifies tokens with the keys in the cluster table.
+/// Verifies credentials with the cluster table.
 pub struct Authority {
-    table: TableWatch,
-    clock: Arc<dyn Clock>,
-    /// See [`GatewayOptions::token_audience`](crate::GatewayOptions::token_audience).
-    audience: Option<String>,
-}
-
-/// A verified caller.
-#[derive(Clone)]
-pub struct Caller {
-    pub claims: Arc<Claims>,
-    signer: ClaimsSigner,
-}
-
-/// Signs the claims of a caller's token, so that a host can trust the claims without verifying the token.
-#[derive(Clone)]
-pub struct ClaimsSigner {
-    secret: [u8; 32],
-    /// The claims of the caller's newest token.
-    claims: Arc<Mutex<Arc<Claims>>>,
-    clock: Arc<dyn Clock>,
+    core: Arc<Core>,
+    meta: MetaClient,
+    verifier: Verifier,
+    revocations: Arc<Revocations>,
 }
 
 impl Authority {
-    pub fn new(table: TableWatch, clock: Arc<dyn Clock>, audience: Option<String>) -> Self {
-        Authority { table, clock, audience }
+    pub fn new(core: Arc<Core>, meta: MetaClient, table: TableWatch) -> Self {
+        let verifier = Verifier::new(meta.cluster_token().clone(), core.options.token_audience.clone());
+        let revocations = Arc::new(Revocations { table, room_keys: Default::default() });
+        Authority { core, meta, verifier, revocations }
+    }
+
+    /// Returns the client that commits changes of the cluster table.
+    pub fn meta(&self) -> &MetaClient {
+        &self.meta
+    }
+
+    /// Returns the gateway's newest cluster table.
+    pub fn table(&self) -> Result<Arc<ClusterTable>, ApiError> {
+        self.revocations.table.borrow().clone().ok_or_else(ApiError::no_leader)
+    }
+
+    /// Waits up to `timeout` for a cluster table that meets the condition.
+    pub async fn wait_for_table(&self, timeout: Duration, condition: impl Fn(&ClusterTable) -> bool) {
+        let mut table = self.revocations.table.clone();
+        let _ = tokio::time::timeout(timeout, table.wait_for(|table| table.as_deref().is_some_and(&condition))).await;
     }
 
     /// Waits up to `KEYS_TIMEOUT` for a newly started gateway to receive the cluster's keys.
     pub async fn wait_for_token_keys(&self) {
-        let mut table = self.table.clone();
-        let _ = tokio::time::timeout(KEYS_TIMEOUT, table.wait_for(Option::is_some)).await;
+        if self.revocations.table.borrow().is_none() {
+            self.wait_for_table(KEYS_TIMEOUT, |_| true).await;
+        }
     }
 
     /// Returns the feature level from the cluster table.
     pub fn feature_level(&self) -> FeatureLevel {
-        self.table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level)
+        self.table().map_or(FeatureLevel::FIRST, |table| table.feature_level)
     }
 
-    /// Verifies `authorization: Bearer <token>`.
-    pub fn admit(&self, headers: &HeaderMap) -> Result<Caller, ApiError> {
-        self.authenticate_token(bearer(headers)?)
+    /// Verifies a credential of any kind. A room key is looked up on every call, so that its revocation holds at once.
+    pub async fn authenticate(&self, credential: &str) -> Result<Caller, ApiError> {
+        let table = self.table()?;
+        let identity = match self.verifier.verify(credential, &table, self.core.clock.wall()).await? {
+            Verified::Caller(identity) => identity,
+            Verified::RoomKey(id) => {
+                let grants = Box::pin(room_keys::look_up(self, &table, &[id])).await?;
+                let identity = Identity::of_room_key(id, grants.first().ok_or_else(ApiError::no_leader)?)?;
+                identity.check(&table, self.core.clock.wall())?;
+                Arc::new(identity)
+            }
+        };
+        self.caller(identity, &table)
     }
 
-    /// Verifies a token.
-    pub fn authenticate_token(&self, token: &str) -> Result<Caller, ApiError> {
-        let table = self.table.borrow().clone().ok_or_else(ApiError::no_leader)?;
-        let keys = Keys { table: &table, audience: self.audience.as_deref() };
-        let claims = conclave_auth::verify(token, &keys, self.clock.wall())?;
+    /// Keeps checking the room keys of open streams. Never returns.
+    pub async fn watch_room_keys(&self) {
+        self.revocations.room_keys.poll(self).await;
+    }
+
+    fn caller(&self, identity: Arc<Identity>, table: &ClusterTable) -> Result<Caller, ApiError> {
         let secret = table.secret.bytes().try_into().map_err(|_| ApiError::internal("cluster secret"))?;
-        let claims = Arc::new(claims);
-        let newest = Arc::new(Mutex::new(claims.clone()));
-        Ok(Caller { signer: ClaimsSigner { secret, claims: newest, clock: self.clock.clone() }, claims })
-    }
-}
-
-impl Caller {
-    #[cfg(test)]
-    pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
-        let claims = Arc::new(claims);
-        Caller { signer: ClaimsSigner { secret: [0; 32], claims: Arc::new(Mutex::new(claims.clone())), clock }, claims }
-    }
-
-    pub fn project(&self) -> &ProjectId {
-        &self.claims.project
-    }
-
-    /// Waits until the caller's token has expired, including any [renewal](Self::prolong). Reads the wall clock once
-    /// and then uses timers, so that a jump of the wall clock does not close open streams.
-    pub async fn wait_for_token_expiry(&self) {
-        let mut counted = self.signer.clock.wall();
-        loop {
-            let expires = self.signer.claims.lock().expires;
-            if expires <= counted {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(expires.0 - counted.0)).await;
-            counted = expires;
-        }
-    }
-
-    /// Extends the caller's token to the expiry time of `newer`, for all of the caller's open streams. The two tokens
-    /// must have the same claims, apart from the expiry time. If other claims differ, returns false and changes
-    /// nothing.
-    pub fn prolong(&self, newer: &Caller) -> bool {
-        let mut newest = self.signer.claims.lock();
-        let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(**newest).clone() };
-        if is_the_same && newer.claims.expires > newest.expires {
-            *newest = newer.claims.clone();
-        }
-        is_the_same
-    }
-
-    /// Returns the headers and claims to forward to hosts for this caller.
-    pub fn onward(&self, headers: &HeaderMap) -> Onward {
-        Onward::new(headers, self.signer.clone())
-    }
-}
-
-impl ClaimsSigner {
-    /// Returns the header that passes the caller's token claims to a host, with the gateway's signature. A host accepts
-    /// the signature for only one minute, so the gateway signs the claims again for each retry.
-    pub fn header(&self) -> (HeaderName, HeaderValue) {
-        let text = conclave_auth::claims_header_value(&self.secret, &self.claims.lock(), self.clock.wall());
-        (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))
-    }
-}
-
-struct Keys<'a> {
-    table: &'a ClusterTable,
-    audience: Option<&'a str>,
-}
-
-impl KeyLookup for Keys<'_> {
-    fn key(&self, kid: &str) -> Option<TokenKey> {
-        let key = self.table.token_key(&kid.parse().ok()?)?;
-        Some(TokenKey { kid: kid.to_owned(), project: key.project.clone(), secret: key.secret.bytes().into() })
-    }
-
-    fn audience(&self) -> Option<&str> {
-        self.audience
-    }
-}
-
-/// Returns the bearer token, or an empty string if there is no `authorization` header.
-pub fn bearer(headers: &HeaderMap) -> Result<&str, ApiError> {
-    let Some(value) = headers.get(AUTHORIZATION) else { return Ok("") };
-    let text = value.to_str().map_err(|_| TokenError::Invalid)?;
-    match text.split_once(' ') {
-        Some((scheme, token)) if scheme.eq_ignore_ascii_case("bearer") => Ok(token.trim()),
-        _ => Err(TokenError::Invalid.into()),
-    }
-}
-
-/// Tower service that rejects unauthenticated requests and adds the [`Caller`] to the extensions of the others.
-#[derive(Clone)]
-pub struct Admit<S> {
-    authority: Arc<Authority>,
-    inner: S,
-}
-
-impl<S> Admit<S> {
-    pub fn new(authority: Arc<Authority>, inner: S) -> Self {
-        Admit { authority, inner }
-    }
-}
-
-type Admitted<E> = Pin<Box<dyn Future<Output = Result<Reply, E>> + Send>>;
-
-impl<S> Service<Request<Body>> for Admit<S>
-where
-    S: Service<Request<Body>, Response = Reply> + Clone + Send + 'static,
-    S::Future: Send + 'static,
-    S::Error: Send + 'static,
-{
-    type Response = Reply;
-    type Error = S::Error;
-    type Future = Admitted<S::Error>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
-    }
-
-    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let authority = self.authority.clone();
-        // Use the service that was polled ready, and keep the clone for the next call.
-        let copy = self.inner.clone();
-        let mut inner = std::mem::replace(&mut self.inner, copy);
-        Box::pin(async move {
-            authority.wait_for_token_keys().await;
-            match authority.admit(request.headers()) {
-                Ok(caller) => {
-                    request.extensions_mut().insert(caller);
-                    inner.call(request).await
-                }
-                Err(error) => Ok(wire::refused(&error.into()).into()),
-            }
-        })
+        Ok(Caller::new(identity, secret, self.core.clock.clone(), self.revocations.clone()))
     }
 }

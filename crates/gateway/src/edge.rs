@@ -32,7 +32,7 @@ use crate::reply::Reply;
 use crate::session;
 use crate::stream;
 use crate::unary::{Call, collect};
-use crate::{websocket, wire};
+use crate::{projects, websocket, wire};
 
 type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
@@ -62,10 +62,10 @@ pub struct Edge {
 impl Edge {
     pub fn new(core: Arc<Core>, authority: Arc<Authority>, beside: Routes) -> Self {
         let max_calls = core.options.max_calls;
-        let (called, admitting) = (core.clone(), authority.clone());
+        let (called, admitting) = ((core.clone(), authority.clone()), authority.clone());
         let calls = service_fn(move |request| {
-            let core = called.clone();
-            async move { Ok::<_, Infallible>(handle(core, request).await) }
+            let (core, authority) = called.clone();
+            async move { Ok::<_, Infallible>(handle(core, &authority, request).await) }
         });
         let guarded = ServiceBuilder::new()
             // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
@@ -121,7 +121,7 @@ impl Service<Request<Body>> for Edge {
     }
 }
 
-async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
+async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) -> Reply {
     let (mut parts, body) = request.into_parts();
     let Some(method) = Method::by_path(parts.uri.path()) else {
         return wire::refused(&ApiError::unimplemented("the method").into()).into();
@@ -129,7 +129,7 @@ async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
     let Some(caller) = parts.extensions.remove::<Caller>() else {
         return wire::refused(&ApiError::token_missing().into()).into();
     };
-    if let Err(error) = core.levels.check(method) {
+    if let Err(error) = caller.identity().check_may_call(method).and_then(|()| core.levels.check(method)) {
         return wire::refused(&error.into()).into();
     }
     let messages = if method.kind == Kind::Session { Messages::Many } else { Messages::One };
@@ -145,19 +145,29 @@ async fn handle(core: Arc<Core>, request: Request<Body>) -> Reply {
     trace::inject(&span, &mut parts.headers);
     let call = Call::new(&core, &caller, path, &parts.headers);
     let began = core.clock.monotonic();
-    let answer = answer(&call, method, body).instrument(span.clone()).await;
+    let answer = answer(authority, &call, method, body).instrument(span.clone()).await;
     let code = answer.as_ref().map_or_else(|status| status.code() as i32, |_| 0);
     trace::ended(&span, code);
     core.instruments.record_finished_call(path, code, core.clock.monotonic().saturating_sub(began));
     answer.unwrap_or_else(|status| wire::refused(&status)).into()
 }
 
-async fn answer(call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
-    let request = collect(body).await?;
+async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
+    // The credential was verified when the headers arrived, and a client can hold the body back for any time.
+    let request = tokio::select! {
+        biased;
+        request = collect(body) => request?,
+        error = call.caller.wait_for_end_of_access() => return Err(error.into()),
+    };
     match method.kind {
-        Kind::Read | Kind::Ephemeral | Kind::Write | Kind::Receive => {
-            Ok(call.forward_to_room(request, method).await?.into_response())
-        }
+        Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),
+        // A receive may wait long for items, so a revocation must interrupt it.
+        Kind::Receive => tokio::select! {
+            biased;
+            answer = call.forward_to_room(request, method) => Ok(answer?.into_response()),
+            error = call.caller.wait_for_revocation() => Err(error.into()),
+        },
+        Kind::Project => Ok(wire::answered(Box::pin(projects::answer(authority, call, method, request)).await?)),
         Kind::ReadAllShards => {
             let page = list_rooms(call, request).await?;
             Ok(wire::answered(framed(&page)))

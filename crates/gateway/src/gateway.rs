@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use conclave_cluster::{LeaderHints, TableWatch};
+use conclave_cluster::{LeaderHints, MetaClient, TableWatch};
 use conclave_network::Incoming;
 use conclave_telemetry::Source;
 use conclave_types::Clock;
@@ -38,15 +38,18 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates a gateway that watches `table` and `leaders` for as long as it serves.
+    /// Creates a gateway that watches `table` and `leaders` for as long as it serves. `meta` commits the changes
+    /// that callers make to projects and credentials.
     pub fn new(
         options: GatewayOptions,
+        meta: MetaClient,
         table: TableWatch,
         leaders: watch::Receiver<Arc<LeaderHints>>,
         clock: Arc<dyn Clock>,
     ) -> Self {
-        let authority = Arc::new(Authority::new(table.clone(), clock.clone(), options.token_audience.clone()));
-        Gateway { core: Core::new(options, clock), authority, table, leaders }
+        let core = Core::new(options, clock);
+        let authority = Arc::new(Authority::new(core.clone(), meta, table.clone()));
+        Gateway { core, authority, table, leaders }
     }
 
     /// Returns the source of the gateway's metrics.
@@ -58,7 +61,7 @@ impl Gateway {
     pub async fn serve(self, incoming: impl Into<Incoming>, cancel: CancellationToken) {
         let Gateway { core, authority, table, leaders } = self;
         let (health, beside) = beside(&core.options).await;
-        let edge = Edge::new(core.clone(), authority, beside);
+        let edge = Edge::new(core.clone(), authority.clone(), beside);
         // Randomize each connection's maximum age, so that clients that connected at the same time do not all reconnect
         // at the same time.
         let max_age = || {
@@ -83,6 +86,7 @@ impl Gateway {
         tokio::select! {
             () = server => {}
             () = closing => {}
+            () = authority.watch_room_keys() => {}
             ((), ()) = join(follow(&core, table, leaders), report_ready_once_shard_map_arrives(&core, &health)) => {}
         }
     }

@@ -21,6 +21,7 @@ mod levels;
 mod list_rooms;
 mod options;
 mod pool;
+mod projects;
 mod reply;
 mod retained;
 mod retry;

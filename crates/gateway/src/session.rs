@@ -170,7 +170,7 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
         biased;
         () = gone.closed() => End::ClientGone,
         () = core.closing.cancelled() => End::Closing,
-        () = caller.wait_for_token_expiry() => End::Status(ApiError::token_expired().into()),
+        error = caller.wait_for_end_of_access() => End::Status(error.into()),
         end = drive(&core, &caller, &onward, &mut client, &mut session) => end,
     };
     let token = session.and_then(|session| session.resume_token);

@@ -85,7 +85,7 @@ async fn serve(
             let wait = core.jitter.duration_ms(RECONNECT_DELAY_MS);
             ApiError::draining().retry_after(wait).into()
         }
-        () = caller.wait_for_token_expiry() => ApiError::token_expired().into(),
+        error = caller.wait_for_end_of_access() => error.into(),
         status = drive(&core, &caller, &onward, method, body, &to_client, (&mut refuse, &mut asked)) => status,
     };
     if let Some(asked) = asked.filter(|_| method.resume == Resume::AsConsumer && to_client.is_closed()) {

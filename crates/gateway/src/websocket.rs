@@ -85,12 +85,12 @@ struct Admitted {
 
 impl SocketContext {
     /// Validates the room name, document name and token. The host performs the checks that need the room's state.
-    fn admit(&self, room: &str, document: &str, token: &str) -> Result<Admitted, Close> {
+    async fn admit(&self, room: &str, document: &str, token: &str) -> Result<Admitted, Close> {
         let malformed =
             |what: &str, error: &dyn std::fmt::Display| Close::new(Close::MALFORMED, format!("{what}: {error}"));
         let name: RoomName = room.parse().map_err(|error| malformed("the room", &error))?;
         let path: DocumentPath = document.parse().map_err(|error| malformed("the document", &error))?;
-        let caller = self.authority.authenticate_token(token).map_err(|error| Close::of(error.code, &error.message))?;
+        let caller = self.authority.authenticate(token).await.map_err(|error| Close::of(error.code, &error.message))?;
         if !caller.claims.covers_room(&name) || !caller.claims.may_open_document(&path) {
             return Err(Close::new(Close::FORBIDDEN, "the token does not allow to open this document"));
         }

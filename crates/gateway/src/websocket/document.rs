@@ -234,8 +234,10 @@ pub mod tests {
     pub fn ctx() -> SocketContext {
         let clock = Arc::new(ManualClock::default());
         let (_, table) = watch::channel(None);
-        let core = Core::new(GatewayOptions::default(), clock.clone());
-        SocketContext { core, authority: Arc::new(Authority::new(table, clock, None)), headers: http::HeaderMap::new() }
+        let core = Core::new(GatewayOptions::default(), clock);
+        let meta = conclave_cluster::MetaClient::new("the token of no cluster".parse().unwrap());
+        let authority = Arc::new(Authority::new(core.clone(), meta, table));
+        SocketContext { core, authority, headers: http::HeaderMap::new() }
     }
 
     /// Serves the fake editor on a gateway without hosts, and returns the close code.

@@ -184,7 +184,7 @@ impl Serving<'_> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
         let admitted = match has_room {
-            true => self.ctx.admit(self.room, path, token),
+            true => self.ctx.admit(self.room, path, token).await,
             false => Err(Close::new(Close::FORBIDDEN, "too many documents are open on this socket")),
         };
         let dialect = Dialect::Hocuspocus { name: name.to_owned() };
@@ -200,6 +200,9 @@ impl Serving<'_> {
                 Ok(())
             }
             (Ok(_), Some(_)) => Err(Some(Close::new(Close::UNAUTHENTICATED, "a newer token allows something else"))),
+            // The token may be fine, for instance if its identity provider is unreachable. Applications treat a denial
+            // as final, so close the socket instead, and the editor tries again.
+            (Err(close), None) if !close.is_permanent_failure() => Err(Some(close)),
             (Err(close), None) => {
                 if !self.unopened.contains_key(name) {
                     self.keep_sync_step_1_of_unopened_document(name, &[]);

@@ -9,7 +9,7 @@ use super::handshake::Asked;
 use super::socket::{Gone, ReadResult, Socket};
 
 pub async fn serve(ctx: &SocketContext, asked: Asked, mut socket: Socket) {
-    let close = match ctx.admit(&asked.room, &asked.document, &asked.token) {
+    let close = match ctx.admit(&asked.room, &asked.document, &asked.token).await {
         Ok(admitted) => {
             socket.trust();
             document::serve(ctx, admitted, Dialect::YWebsocket, asked.create, &mut socket).await

@@ -61,7 +61,8 @@ impl Front {
         let (table, watched) = watch::channel(None);
         let (leaders, hints) = watch::channel(Arc::default());
         let clock = Arc::new(SystemClock(Instant::now()));
-        let gateway = Gateway::new(options, watched, hints, clock);
+        let meta = conclave_cluster::MetaClient::new("the token of a scripted cluster".parse().unwrap());
+        let gateway = Gateway::new(options, meta, watched, hints, clock);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let stop = CancellationToken::new();
@@ -169,5 +170,6 @@ fn table(hosts: &[String]) -> ClusterTable {
         shards: (0..SHARDS).map(shard).collect(),
         projects: BTreeSet::from([project.clone()]),
         token_keys: BTreeMap::from([(kid.clone(), TokenKey { kid, project, secret: Secret::new([6; 32]) })]),
+        access: Default::default(),
     }
 }

@@ -12,7 +12,7 @@ pub const STORE: &str = "librocksdb-sys";
 
 /// Crates that run in the simulation. They must not link RocksDB, because the simulation cannot control the threads of
 /// a C++ library.
-pub const SIMULATED: [&str; 22] = [
+pub const SIMULATED: [&str; 25] = [
     "conclave-types",
     "conclave-network",
     "conclave-faults",
@@ -27,6 +27,9 @@ pub const SIMULATED: [&str; 22] = [
     "conclave-transport",
     "conclave-cluster",
     "conclave-auth",
+    "conclave-oidc",
+    "conclave-access",
+    "conclave-tls",
     "conclave-y-protocols",
     "conclave-page",
     "conclave-host",
@@ -46,7 +49,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 22] = [
+pub const EDGES: [(&str, &[&str]); 25] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -63,7 +66,9 @@ pub const EDGES: [(&str, &[&str]); 22] = [
     ("conclave-y-protocols", &["conclave-types", "conclave-document", "conclave-proto"]),
     ("conclave-raft", &["conclave-types", "conclave-faults", "conclave-storage", "conclave-proto"]),
     ("conclave-transport", &["conclave-types", "conclave-network", "conclave-proto", "conclave-raft"]),
-    ("conclave-client", &["conclave-types", "conclave-network", "conclave-proto"]),
+    ("conclave-tls", &["conclave-network"]),
+    ("conclave-oidc", &["conclave-types", "conclave-proto", "conclave-auth"]),
+    ("conclave-client", &["conclave-types", "conclave-network", "conclave-tls", "conclave-proto"]),
     (
         "conclave-cluster",
         &[
@@ -76,6 +81,7 @@ pub const EDGES: [(&str, &[&str]); 22] = [
             "conclave-raft",
         ],
     ),
+    ("conclave-access", &["conclave-types", "conclave-proto", "conclave-auth", "conclave-oidc", "conclave-cluster"]),
     (
         "conclave-host",
         &[
@@ -103,6 +109,7 @@ pub const EDGES: [(&str, &[&str]); 22] = [
             "conclave-placement",
             "conclave-proto",
             "conclave-auth",
+            "conclave-access",
             "conclave-cluster",
             "conclave-y-protocols",
             "conclave-page",
@@ -112,6 +119,8 @@ pub const EDGES: [(&str, &[&str]); 22] = [
     (
         "conclave-cli",
         &[
+            "conclave-access",
+            "conclave-tls",
             "conclave-types",
             "conclave-faults",
             "conclave-room",
@@ -146,15 +155,17 @@ pub const UNSHIPPED: [&str; 7] = [
 
 /// Third-party libraries, each with the only crates that may depend on it directly. Upgrading a library then changes
 /// only those crates.
-pub const OWNED: [(&str, &[&str]); 22] = [
+pub const OWNED: [(&str, &[&str]); 24] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),
     ("openraft-macros", &["conclave-raft"]),
     ("openraft-rt", &["conclave-raft"]),
     ("openraft-rt-tokio", &["conclave-raft"]),
     ("hashring", &["conclave-placement"]),
-    // The test suites need `jsonwebtoken` to forge tokens without using `conclave-auth`.
-    ("jsonwebtoken", &["conclave-auth", "conclave-tests"]),
+    // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
+    ("jsonwebtoken", &["conclave-auth", "conclave-oidc", "conclave-access", "conclave-tests"]),
+    ("rustls", &["conclave-tls", "conclave-oidc"]),
+    ("hyper-rustls", &["conclave-oidc"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),

@@ -1,0 +1,72 @@
+//! Remembers verified credentials, so that a repeated call needs no signature check and no JSON parsing.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use conclave_types::Timestamp;
+
+use crate::Identity;
+
+/// Size at which a generation of entries is full. The cache holds two generations.
+const GENERATION_BYTES: usize = 16 << 20;
+/// Estimated size of an entry, apart from the parts that grow with the credential.
+const ENTRY_BYTES: usize = 512;
+
+/// A bounded map from credentials to identities. When the newer of its two generations is full, the cache drops the
+/// older generation. An entry that is read moves to the newer one, so credentials in use stay.
+#[derive(Default)]
+pub(crate) struct Cache {
+    newer: HashMap<Box<str>, Entry>,
+    older: HashMap<Box<str>, Entry>,
+    newer_bytes: usize,
+}
+
+#[derive(Clone)]
+pub(crate) struct Entry {
+    pub identity: Arc<Identity>,
+    /// The time from which the credential must be verified again.
+    pub until: Timestamp,
+}
+
+impl Cache {
+    pub fn get(&mut self, credential: &str) -> Option<Entry> {
+        if let Some(entry) = self.newer.get(credential) {
+            return Some(entry.clone());
+        }
+        let entry = self.older.remove(credential)?;
+        self.insert(credential, entry.clone());
+        Some(entry)
+    }
+
+    pub fn insert(&mut self, credential: &str, entry: Entry) {
+        if self.newer_bytes >= GENERATION_BYTES {
+            self.older = std::mem::take(&mut self.newer);
+            self.newer_bytes = 0;
+        }
+        // The claims repeat most of the credential's content.
+        self.newer_bytes += ENTRY_BYTES + 2 * credential.len();
+        self.newer.insert(credential.into(), entry);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::Scene;
+
+    #[tokio::test]
+    async fn flood_of_credentials_is_bounded_and_keeps_the_credential_in_use() {
+        let scene = Scene::new();
+        let entry = Entry { identity: scene.verify(&scene.operator()).await.unwrap(), until: Timestamp(0) };
+        let mut cache = Cache::default();
+        cache.insert("in use", entry.clone());
+        cache.insert("idle", entry.clone());
+        let per_generation = GENERATION_BYTES / 8_192;
+        for number in 0..5 * per_generation {
+            cache.insert(&format!("{number:04096}"), entry.clone());
+            assert!(cache.get("in use").is_some());
+        }
+        assert!(cache.get("idle").is_none());
+        assert!(cache.newer.len() + cache.older.len() <= 2 * per_generation);
+    }
+}

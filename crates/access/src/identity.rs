@@ -1,0 +1,128 @@
+//! Defines a verified caller, and decides whether its credential still holds.
+
+use std::sync::Arc;
+
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, RoomKeyId, TokenId};
+use conclave_cluster::ClusterTable;
+use conclave_cluster::access::has_ended;
+use conclave_proto::internal::v1::RoomKeyGrant;
+use conclave_proto::methods::{Call, Kind, Method};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{GetCallerRequest, IdentityProvider, RedeemInviteRequest};
+use conclave_types::Timestamp;
+
+use crate::signing_keys::is_operators_key;
+
+/// A caller whose credential was verified.
+#[derive(Debug, Clone)]
+pub struct Identity {
+    pub claims: Arc<Claims>,
+    pub credential: Credential,
+}
+
+/// The kind of a verified credential, with everything that can be revoked about it. Contains no secret.
+#[derive(Debug, Clone)]
+pub enum Credential {
+    /// A participant token, signed by the key `kid`.
+    Token {
+        kid: String,
+        id: TokenId,
+    },
+    ApiKey {
+        kid: String,
+        operator: bool,
+    },
+    /// A token of the identity provider `provider`, which had these settings when the token was verified.
+    ProviderToken {
+        provider: String,
+        settings: Arc<IdentityProvider>,
+        id: TokenId,
+    },
+    /// A room key or an invite. Only the room knows whether the key itself was revoked.
+    RoomKey(RoomKeyId),
+    /// A token from [`operator_token`](crate::operator_token). Its claims have no meaning, apart from the expiry.
+    OperatorToken,
+}
+
+impl Identity {
+    /// Builds the identity of a room key or invite from the answer of the room's leader.
+    pub fn of_room_key(id: RoomKeyId, grant: &RoomKeyGrant) -> Result<Identity, ApiError> {
+        if !grant.found {
+            return Err(ApiError::token_revoked(if id.is_invite { "invite" } else { "room key" }));
+        }
+        let (rights, expires) = match (id.is_invite, grant.awaits_invite) {
+            (true, _) => (Some(Rights::default()), Timestamp(grant.invite_expires_ms)),
+            (false, true) => return Err(ApiError::token_invalid()),
+            (false, false) => {
+                let expires = if grant.expires_ms == 0 { NEVER } else { Timestamp(grant.expires_ms) };
+                (Rights::from_scopes(&grant.scopes).ok(), expires)
+            }
+        };
+        let claims = rights.and_then(|rights| {
+            Some(Claims {
+                project: grant.project.parse().ok()?,
+                participant: grant.participant.parse().ok()?,
+                role: grant.role.parse().unwrap_or_default(),
+                rooms: AccessibleRooms::One(grant.room.parse().ok()?),
+                rights,
+                expires,
+            })
+        });
+        // Only a host of a later version can have stored a key that this gateway cannot read.
+        Ok(Identity { claims: claims.ok_or_else(ApiError::token_invalid)?.into(), credential: Credential::RoomKey(id) })
+    }
+
+    /// Checks that the credential has neither expired nor been revoked in the cluster table.
+    pub fn check(&self, table: &ClusterTable, now: Timestamp) -> Result<(), ApiError> {
+        if now >= self.claims.expires {
+            return Err(ApiError::token_expired());
+        }
+        self.check_revocation(table, now).map(drop)
+    }
+
+    /// Checks that the cluster table does not revoke the credential. Returns the time at which the credential's key
+    /// will end, if that time is set.
+    pub fn check_revocation(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
+        let access = table.access.of(&self.claims.project);
+        let key_end = |kid: &str| match access.keys.get(kid) {
+            Some(key) if !has_ended(key, now) => Ok(key.ends_ms.map(Timestamp)),
+            None if is_operators_key(kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => Ok(None),
+            _ => Err(ApiError::token_revoked("key")),
+        };
+        let (end, token) = match &self.credential {
+            Credential::OperatorToken => return Ok(None),
+            Credential::ApiKey { kid, .. } => return key_end(kid),
+            Credential::Token { kid, id } => (key_end(kid)?, Some(id)),
+            Credential::ProviderToken { provider, settings, id } => match access.providers.get(provider) {
+                Some(present) if Arc::ptr_eq(present, settings) || present == settings => (None, Some(id)),
+                _ => return Err(ApiError::token_revoked("identity provider's permission")),
+            },
+            Credential::RoomKey(_) => (None, None),
+        };
+        if token.is_some_and(|id| access.revoked_tokens.contains_key(&id.0)) {
+            return Err(ApiError::token_revoked("token"));
+        }
+        if access.revoked_participants.contains(self.claims.participant.as_str()) {
+            return Err(ApiError::token_revoked("participant"));
+        }
+        Ok(end)
+    }
+
+    /// True if the caller may manage all projects.
+    pub fn is_operator(&self) -> bool {
+        matches!(self.credential, Credential::OperatorToken | Credential::ApiKey { operator: true, .. })
+    }
+
+    /// Refuses invites and operator tokens for the methods that they are not meant for. Their claims alone would not do
+    /// that, because some methods need no scope.
+    pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
+        let allowed = match self.credential {
+            Credential::OperatorToken => method.kind == Kind::Project,
+            Credential::RoomKey(RoomKeyId { is_invite: true, .. }) => {
+                [GetCallerRequest::METHOD.path, RedeemInviteRequest::METHOD.path].contains(&method.path)
+            }
+            _ => true,
+        };
+        if allowed { Ok(()) } else { Err(ApiError::scope_missing("a participant's token or key")) }
+    }
+}

@@ -1,0 +1,188 @@
+//! Handles the methods of `ProjectService`: checks the caller and the request, and plans the change of the cluster table.
+
+mod api_keys;
+mod projects;
+mod providers;
+mod tokens;
+
+use conclave_auth::{NEVER, RootKey};
+use conclave_cluster::access::{AccessRefusal, ChangeAccess};
+use conclave_cluster::{Applied, ClusterTable, ClusterToken, MetaCommand, MetaRefusal};
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::methods::{Call, Method, Scope};
+use conclave_proto::status::ApiError;
+use conclave_proto::time::{ms_of_duration, timestamp};
+use conclave_proto::v1::ErrorReason;
+use conclave_types::{NameError, ProjectId, Timestamp};
+use prost::Message;
+
+use crate::signing_keys::check_project_exists;
+use crate::{Credential, Identity};
+
+const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// Everything that a method needs besides its request.
+pub struct Context<'a> {
+    pub table: &'a ClusterTable,
+    pub cluster_token: &'a ClusterToken,
+    pub caller: &'a Identity,
+    /// The wall clock.
+    pub now: Timestamp,
+}
+
+/// The work that remains for one call: commit the command, if there is one, and then send the response.
+pub struct Plan {
+    pub command: Option<MetaCommand>,
+    /// The encoded response. It may contain a key or token.
+    pub response: Vec<u8>,
+    /// Replaces `response` if committing the command changed nothing.
+    pub response_if_unchanged: Option<Vec<u8>>,
+}
+
+/// Plans a call of a method of `ProjectService`. `request` is the encoded request message.
+pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, ApiError> {
+    let is_api_key = matches!(ctx.caller.credential, Credential::ApiKey { .. });
+    match method.scope {
+        Scope::None => {}
+        Scope::Project if is_api_key || ctx.caller.is_operator() => {}
+        Scope::Project => return Err(ApiError::scope_missing("project")),
+        _ => ctx.check_operator()?,
+    }
+    let call = Asked { ctx, method, request };
+    call.to(projects::get_caller)
+        .or_else(|| call.to(projects::create))
+        .or_else(|| call.to(projects::list))
+        .or_else(|| call.to(api_keys::create))
+        .or_else(|| call.to(api_keys::list))
+        .or_else(|| call.to(api_keys::rotate))
+        .or_else(|| call.to(api_keys::revoke))
+        .or_else(|| call.to(tokens::create))
+        .or_else(|| call.to(tokens::revoke))
+        .or_else(|| call.to(tokens::revoke_participant))
+        .or_else(|| call.to(tokens::restore_participant))
+        .or_else(|| call.to(tokens::list_revocations))
+        .or_else(|| call.to(providers::put))
+        .or_else(|| call.to(providers::delete))
+        .or_else(|| call.to(providers::list))
+        .unwrap_or_else(|| Err(ApiError::unimplemented("the method")))
+}
+
+/// A call whose request is not decoded yet.
+struct Asked<'a> {
+    ctx: &'a Context<'a>,
+    method: &'a Method,
+    request: &'a [u8],
+}
+
+type Handler<R> = fn(&Context<'_>, R) -> Result<Plan, ApiError>;
+
+impl Asked<'_> {
+    /// Passes the call to `handler` if the handler is for the called method.
+    fn to<R: Call + Default>(&self, handler: Handler<R>) -> Option<Result<Plan, ApiError>> {
+        let malformed = |_| ApiError::new(ErrorReason::Malformed, format!("not a {}Request", self.method.name));
+        (R::METHOD.path == self.method.path).then(|| handler(self.ctx, R::decode(self.request).map_err(malformed)?))
+    }
+}
+
+impl Plan {
+    fn new(command: Option<MetaCommand>, response: impl Message) -> Plan {
+        Plan { command, response: response.encode_to_vec(), response_if_unchanged: None }
+    }
+}
+
+impl Context<'_> {
+    fn root(&self) -> RootKey {
+        RootKey::new(self.cluster_token.root_key(self.table))
+    }
+
+    fn check_operator(&self) -> Result<(), ApiError> {
+        if self.caller.is_operator() { Ok(()) } else { Err(ApiError::scope_missing("operator")) }
+    }
+
+    /// Returns the project that the field `parent` names, if the caller may manage that project.
+    fn project(&self, parent: &str) -> Result<ProjectId, ApiError> {
+        self.manageable(project_in("parent", parent)?)
+    }
+
+    /// Splits the field `name` into project and id, if the caller may manage the project. The name has the form
+    /// `projects/{project}/{collection}/{id}`.
+    fn child(&self, name: &str, collection: &str) -> Result<(ProjectId, String), ApiError> {
+        let rule =
+            "must be projects/{project}/{collection}/{id}, with an id of 1 to 63 characters of a-z, 0-9 and hyphen";
+        let invalid = || ApiError::name_invalid(&NameError { field: "name", rule });
+        let (parent, id) = name.split_once(&format!("/{collection}/")).ok_or_else(invalid)?;
+        id.parse::<conclave_cluster::KeyId>().map_err(|_| invalid())?;
+        Ok((self.manageable(project_in("name", parent)?)?, id.to_owned()))
+    }
+
+    fn manageable(&self, project: ProjectId) -> Result<ProjectId, ApiError> {
+        // Check the permission first, so that a tenant cannot find out which other projects exist.
+        if !self.caller.is_operator() && self.caller.claims.project != project {
+            return Err(ApiError::scope_missing("project"));
+        }
+        check_project_exists(self.table, &project)?;
+        Ok(project)
+    }
+
+    /// Returns the command for a change, and the table as the command will leave it. Trying the command here gives
+    /// typed errors; the metadata group would return only a text.
+    fn change(&self, project: &ProjectId, change: Change) -> Result<(Option<MetaCommand>, ClusterTable), ApiError> {
+        let command =
+            MetaCommand::ChangeAccess(ChangeAccess { project: project.clone(), now: self.now, change }.into());
+        let table = match conclave_cluster::apply::apply(Some(self.table), &command).map_err(api_error)? {
+            Applied::Changed(table) => table,
+            // This gateway's table may be old, so the command must be committed anyway.
+            Applied::Unchanged => self.table.clone(),
+        };
+        Ok((Some(command), table))
+    }
+}
+
+fn api_error(refusal: MetaRefusal) -> ApiError {
+    let message = refusal.to_string();
+    match refusal {
+        MetaRefusal::Access(AccessRefusal::UnknownProject(_)) => ApiError::new(ErrorReason::ProjectNotFound, message),
+        MetaRefusal::Access(AccessRefusal::UnknownKey(_)) => ApiError::new(ErrorReason::KeyNotFound, message),
+        MetaRefusal::Access(AccessRefusal::ProviderTaken) => ApiError::field_invalid(
+            "identity_provider.audience",
+            "must differ from the audience of every other provider with this issuer",
+        ),
+        MetaRefusal::Access(AccessRefusal::Full { what, limit }) => full(what, limit),
+        _ => ApiError::internal("a change of credentials"),
+    }
+}
+
+fn full(what: &str, limit: usize) -> ApiError {
+    let message = format!("the limit of {limit} {what} is reached: remove some, or revoke a key instead of its tokens");
+    ApiError::new(ErrorReason::ProjectFull, message).with("field", what).with("limit", limit)
+}
+
+/// Parses `projects/{project}`.
+fn project_in(field: &'static str, name: &str) -> Result<ProjectId, ApiError> {
+    let rule = "must begin with projects/{project}; a project has 1 to 63 characters of a-z, 0-9 and inner hyphens";
+    let project = name.strip_prefix("projects/").and_then(|project| project.parse().ok());
+    project.ok_or_else(|| ApiError::name_invalid(&NameError { field, rule }))
+}
+
+/// Parses a name, and reports an error under the request's name for the field.
+fn name_in<T: std::str::FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
+    text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
+}
+
+/// Returns the milliseconds of an optional duration field, which must be between `min_ms` and `max_days`.
+fn ms_in(
+    field: &str,
+    duration: Option<prost_types::Duration>,
+    min_ms: u64,
+    max_days: u64,
+) -> Result<Option<u64>, ApiError> {
+    let invalid = || ApiError::field_invalid(field, &format!("must be {min_ms} ms to {max_days} days"));
+    let allowed = min_ms..=max_days * DAY_MS;
+    duration.map(|duration| ms_of_duration(&duration).filter(|ms| allowed.contains(ms)).ok_or_else(invalid)).transpose()
+}
+
+/// Converts an expiry time for a response. A time after the year 9999, which protobuf cannot hold, counts as none.
+fn expire_time(expires: Timestamp) -> Option<prost_types::Timestamp> {
+    const YEAR_10000_MS: u64 = 253_402_300_800_000;
+    (expires != NEVER && expires.0 < YEAR_10000_MS).then(|| timestamp(expires))
+}

@@ -1,0 +1,129 @@
+//! Creates, lists, rotates and revokes API keys.
+
+use std::collections::BTreeMap;
+
+use conclave_auth::api_key;
+use conclave_cluster::ClusterTable;
+use conclave_cluster::access::has_ended;
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::internal::v1::{ApiKeyRecord, EndKey};
+use conclave_proto::status::ApiError;
+use conclave_proto::time::timestamp;
+use conclave_proto::v1::{self, ApiKeyFormat, ErrorReason};
+use conclave_types::{ProjectId, Timestamp};
+
+use super::{Context, DAY_MS, Plan, ms_in};
+
+const MAX_DISPLAY_NAME_BYTES: usize = 128;
+/// Ten years, with their leap days.
+const MAX_LIFETIME_DAYS: u64 = 3_653;
+const MAX_OVERLAP_DAYS: u64 = 366;
+
+pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Result<Plan, ApiError> {
+    let v1::CreateApiKeyRequest { parent, display_name, format, ttl, operator } = request;
+    let project = ctx.project(&parent)?;
+    if operator {
+        ctx.check_operator()?;
+    }
+    if display_name.len() > MAX_DISPLAY_NAME_BYTES {
+        return Err(ApiError::too_large("display_name", MAX_DISPLAY_NAME_BYTES, display_name.len()));
+    }
+    if display_name.contains(char::is_control) {
+        return Err(ApiError::field_invalid("display_name", "must not contain control characters"));
+    }
+    if matches!(ApiKeyFormat::try_from(format), Ok(ApiKeyFormat::BuiltIn) | Err(_)) {
+        return Err(ApiError::field_invalid("format", "must be API_KEY_FORMAT_CONCLAVE or API_KEY_FORMAT_MESHAGENT"));
+    }
+    let lifetime_ms = ms_in("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
+    let settings = ApiKeyRecord { display_name, format, operator, ..Default::default() };
+    let (record, key) = new_key(ctx, &project, settings, lifetime_ms)?;
+    let api_key = Some(describe(ctx, &project, &record));
+    let (command, _) = ctx.change(&project, Change::CreateKey(record))?;
+    Ok(Plan::new(command, v1::CreateApiKeyResponse { api_key, key }))
+}
+
+pub(super) fn list(ctx: &Context<'_>, request: v1::ListApiKeysRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let mut keys: Vec<ApiKeyRecord> = keys_of(ctx.table, &project).into_values().collect();
+    keys.sort_by_key(|key| key.created_ms);
+    let api_keys = keys.iter().map(|key| describe(ctx, &project, key)).collect();
+    Ok(Plan::new(None, v1::ListApiKeysResponse { api_keys }))
+}
+
+pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Result<Plan, ApiError> {
+    let (project, old) = key_to_end(ctx, &request.name)?;
+    let overlap_ms = ms_in("overlap", request.overlap, 0, MAX_OVERLAP_DAYS)?.unwrap_or(DAY_MS);
+    let lifetime_ms = old.lifetime_ms;
+    let kid = old.kid.clone();
+    let (successor, key) = new_key(ctx, &project, old, lifetime_ms)?;
+    let api_key = Some(describe(ctx, &project, &successor));
+    let end = EndKey { kid: kid.clone(), ends_ms: ctx.now.plus_ms(overlap_ms).0, successor: Some(successor) };
+    let (command, table) = ctx.change(&project, Change::EndKey(end))?;
+    let previous = table.access.key(&kid).map(|(_, old)| describe(ctx, &project, old));
+    Ok(Plan::new(command, v1::RotateApiKeyResponse { api_key, key, previous }))
+}
+
+pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Result<Plan, ApiError> {
+    let (project, key) = key_to_end(ctx, &request.name)?;
+    let end = EndKey { kid: key.kid.clone(), ends_ms: ctx.now.0, successor: None };
+    let (command, table) = ctx.change(&project, Change::EndKey(end))?;
+    let api_key = Some(describe(ctx, &project, table.access.key(&key.kid).map_or(&key, |(_, ended)| ended)));
+    Ok(Plan::new(command, v1::RevokeApiKeyResponse { api_key }))
+}
+
+/// Finds the key with this resource name, if the caller may end it. The successor of an operator key is an operator key
+/// too, so only operators may touch such a key.
+fn key_to_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
+    let (project, kid) = ctx.child(name, "apiKeys")?;
+    let missing = || ApiError::new(ErrorReason::KeyNotFound, format!("project {project} has no key {kid}"));
+    let key = keys_of(ctx.table, &project).remove(&kid).ok_or_else(missing)?;
+    if key.operator {
+        ctx.check_operator()?;
+    }
+    Ok((project, key))
+}
+
+/// Returns a project's built-in keys and API keys by their ids.
+fn keys_of(table: &ClusterTable, project: &ProjectId) -> BTreeMap<String, ApiKeyRecord> {
+    let keys = table.built_in_keys(project).chain(table.access.of(project).keys.values().cloned());
+    keys.map(|key| (key.kid.clone(), key)).collect()
+}
+
+/// Makes a key with the display name, format and operator flag of `settings`. Returns its record and the written key.
+fn new_key(
+    ctx: &Context<'_>,
+    project: &ProjectId,
+    settings: ApiKeyRecord,
+    lifetime_ms: Option<u64>,
+) -> Result<(ApiKeyRecord, String), ApiError> {
+    let mut random = [0; 16];
+    getrandom::fill(&mut random).map_err(|_| ApiError::internal("random bytes"))?;
+    let id = uuid::Builder::from_random_bytes(random).into_uuid();
+    let secret = ctx.root().signing_secret(&id.to_string());
+    let (format, written) = match settings.format() {
+        ApiKeyFormat::Meshagent => (ApiKeyFormat::Meshagent, api_key::write_for_meshagent(id, project, &secret)),
+        _ => (ApiKeyFormat::Conclave, api_key::write(id, &secret)),
+    };
+    let record = ApiKeyRecord {
+        kid: id.to_string(),
+        format: format.into(),
+        created_ms: ctx.now.0,
+        ends_ms: lifetime_ms.map(|lifetime| ctx.now.plus_ms(lifetime).0),
+        revoked: false,
+        lifetime_ms,
+        ..settings
+    };
+    Ok((record, written))
+}
+
+fn describe(ctx: &Context<'_>, project: &ProjectId, key: &ApiKeyRecord) -> v1::ApiKey {
+    v1::ApiKey {
+        name: format!("projects/{project}/apiKeys/{}", key.kid),
+        display_name: key.display_name.clone(),
+        format: key.format,
+        operator: key.operator,
+        create_time: (key.format() != ApiKeyFormat::BuiltIn).then(|| timestamp(Timestamp(key.created_ms))),
+        end_time: key.ends_ms.map(|end| timestamp(Timestamp(end))),
+        ended: has_ended(key, ctx.now),
+    }
+}

@@ -1,0 +1,68 @@
+//! Creates and lists projects, and describes the caller.
+
+use conclave_auth::AccessibleRooms;
+use conclave_auth::api_key::project_uuid;
+use conclave_cluster::MetaCommand;
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{self, CredentialKind};
+use conclave_types::ProjectId;
+use conclave_types::limits::MAX_PROJECTS;
+use prost::Message;
+
+use super::{Context, Plan, expire_time, full, project_in};
+use crate::Credential;
+use crate::signing_keys::is_operators_key;
+
+pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Result<Plan, ApiError> {
+    let project = project_in("name", &request.name)?;
+    if ctx.table.projects.len() >= MAX_PROJECTS && !ctx.table.projects.contains(&project) {
+        return Err(full("projects", MAX_PROJECTS));
+    }
+    let response = |existed| v1::CreateProjectResponse { project: Some(describe(&project)), existed };
+    let plan = Plan::new(Some(MetaCommand::CreateProject { project: project.clone() }), response(false));
+    Ok(Plan { response_if_unchanged: Some(response(true).encode_to_vec()), ..plan })
+}
+
+pub(super) fn list(ctx: &Context<'_>, _: v1::ListProjectsRequest) -> Result<Plan, ApiError> {
+    Ok(Plan::new(None, v1::ListProjectsResponse { projects: ctx.table.projects.iter().map(describe).collect() }))
+}
+
+pub(super) fn get_caller(ctx: &Context<'_>, _: v1::GetCallerRequest) -> Result<Plan, ApiError> {
+    let claims = &ctx.caller.claims;
+    let project = format!("projects/{}", claims.project);
+    let room = match &claims.rooms {
+        AccessibleRooms::All => String::new(),
+        AccessibleRooms::One(room) => format!("rooms/{room}"),
+    };
+    let key_name = |kid: &str| if is_operators_key(kid) { String::new() } else { format!("{project}/apiKeys/{kid}") };
+    let (kind, source, token_id) = match &ctx.caller.credential {
+        Credential::Token { kid, id } => (CredentialKind::Token, key_name(kid), Some(id)),
+        Credential::ApiKey { kid, .. } => (CredentialKind::ApiKey, key_name(kid), None),
+        Credential::ProviderToken { provider, id, .. } => {
+            (CredentialKind::ProviderToken, format!("{project}/identityProviders/{provider}"), Some(id))
+        }
+        Credential::RoomKey(key) => {
+            let kind = if key.is_invite { CredentialKind::Invite } else { CredentialKind::RoomKey };
+            (kind, format!("{room}/keys/{}", key.number), None)
+        }
+        Credential::OperatorToken => (CredentialKind::OperatorToken, String::new(), None),
+    };
+    let key_end = ctx.caller.check_revocation(ctx.table, ctx.now)?;
+    let caller = v1::Caller {
+        credential: kind.into(),
+        project: if kind == CredentialKind::OperatorToken { String::new() } else { project },
+        participant: claims.participant.to_string(),
+        role: claims.role.to_string(),
+        room,
+        scopes: claims.rights.to_scopes(),
+        expire_time: expire_time(key_end.map_or(claims.expires, |end| end.min(claims.expires))),
+        source,
+        token_id: token_id.map(ToString::to_string).unwrap_or_default(),
+        operator: ctx.caller.is_operator(),
+    };
+    Ok(Plan::new(None, v1::GetCallerResponse { caller: Some(caller) }))
+}
+
+fn describe(project: &ProjectId) -> v1::Project {
+    v1::Project { name: format!("projects/{project}"), uuid: project_uuid(project).to_string() }
+}

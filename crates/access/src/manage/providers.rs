@@ -1,0 +1,39 @@
+//! Adds, removes and lists identity providers.
+
+use conclave_proto::internal::v1::ProviderRecord;
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::status::ApiError;
+use conclave_proto::v1;
+use prost::Message;
+
+use super::{Context, Plan};
+
+const COLLECTION: &str = "identityProviders";
+const MAX_SETTINGS_BYTES: usize = 16 << 10;
+
+pub(super) fn put(ctx: &Context<'_>, request: v1::PutIdentityProviderRequest) -> Result<Plan, ApiError> {
+    let (project, id) = ctx.child(&request.name, COLLECTION)?;
+    let settings =
+        request.identity_provider.ok_or_else(|| ApiError::field_invalid("identity_provider", "must be set"))?;
+    let settings = v1::IdentityProvider { name: request.name, ..settings };
+    if settings.encoded_len() > MAX_SETTINGS_BYTES {
+        return Err(ApiError::too_large("identity_provider", MAX_SETTINGS_BYTES, settings.encoded_len()));
+    }
+    conclave_oidc::check_settings(&settings)?;
+    let record = ProviderRecord { id, settings: Some(settings.clone()) };
+    let (command, _) = ctx.change(&project, Change::PutProvider(record))?;
+    Ok(Plan::new(command, v1::PutIdentityProviderResponse { identity_provider: Some(settings) }))
+}
+
+pub(super) fn delete(ctx: &Context<'_>, request: v1::DeleteIdentityProviderRequest) -> Result<Plan, ApiError> {
+    let (project, id) = ctx.child(&request.name, COLLECTION)?;
+    let existed = ctx.table.access.of(&project).providers.contains_key(&id);
+    let (command, _) = ctx.change(&project, Change::DeleteProvider(id))?;
+    Ok(Plan::new(command, v1::DeleteIdentityProviderResponse { existed }))
+}
+
+pub(super) fn list(ctx: &Context<'_>, request: v1::ListIdentityProvidersRequest) -> Result<Plan, ApiError> {
+    let providers = &ctx.table.access.of(&ctx.project(&request.parent)?).providers;
+    let identity_providers = providers.values().map(|settings| (**settings).clone()).collect();
+    Ok(Plan::new(None, v1::ListIdentityProvidersResponse { identity_providers }))
+}

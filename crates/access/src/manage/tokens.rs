@@ -1,0 +1,125 @@
+//! Creates participant tokens, and revokes tokens and participants.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_auth::api_key::project_uuid;
+use conclave_auth::token::{MAX_TOKEN_BYTES, Unverified};
+use conclave_auth::{AccessibleRooms, NEVER, Rights, Role, TokenId, TokenSpec};
+use conclave_proto::internal::v1::RevokedTokenRecord;
+use conclave_proto::internal::v1::change_access::Change;
+use conclave_proto::status::ApiError;
+use conclave_proto::time::timestamp_from_protobuf;
+use conclave_proto::v1;
+use conclave_types::{ParticipantName, ProjectId, Timestamp};
+
+use super::{Context, DAY_MS, Plan, expire_time, ms_in, name_in};
+use crate::signing_keys::derived_key;
+use crate::verifier::{MAX_CREDENTIAL_BYTES, provider_of};
+use crate::{Credential, signing_key_for_operator};
+
+const MAX_LIFETIME_DAYS: u64 = 366;
+
+pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let spec = TokenSpec {
+        participant: name_in("participant", &request.participant)?,
+        role: match request.role.as_str() {
+            "" => Role::default(),
+            role => role.parse().map_err(|_| ApiError::field_invalid("role", "must be user, agent or tool"))?,
+        },
+        rooms: match request.room.as_str() {
+            "" => AccessibleRooms::All,
+            room => AccessibleRooms::One(name_in("room", room)?),
+        },
+        rights: Rights::from_scopes_in_field("scopes", &request.scopes)?,
+        lifetime: Duration::from_millis(ms_in("ttl", request.ttl, 1, MAX_LIFETIME_DAYS)?.unwrap_or(DAY_MS)),
+    };
+    let key = match &ctx.caller.credential {
+        Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
+            derived_key(&ctx.root(), kid, &project)
+        }
+        _ => signing_key_for_operator(ctx.table, ctx.cluster_token, &project)?,
+    };
+    let token = conclave_auth::mint(&key, &spec, ctx.now);
+    if token.len() > MAX_TOKEN_BYTES {
+        return Err(ApiError::too_large("scopes", MAX_TOKEN_BYTES, token.len()));
+    }
+    let expire_time = Unverified::read(&token).and_then(|token| expire_time(token.expires));
+    Ok(Plan::new(None, v1::CreateTokenResponse { token_id: TokenId::of(&token).to_string(), token, expire_time }))
+}
+
+pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    let (id, expires) = match (request.token.trim(), request.token_id.as_str()) {
+        ("", id) if !id.is_empty() => parse_id_and_expiry(ctx, id, request.expire_time)?,
+        (token, "") if !token.is_empty() => read_token_of_project(ctx, &project, token)?,
+        _ => return Err(ApiError::field_invalid("token", "or token_id must be set, but not both")),
+    };
+    let record = RevokedTokenRecord { token_id: Bytes::copy_from_slice(&id.0), expires_ms: expires.0 };
+    let (command, _) = ctx.change(&project, Change::RevokeToken(record))?;
+    Ok(Plan::new(command, v1::RevokeTokenResponse { revoked: Some(describe(id, expires)) }))
+}
+
+pub(super) fn revoke_participant(ctx: &Context<'_>, request: v1::RevokeParticipantRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    name_in::<ParticipantName>("participant", &request.participant)?;
+    let (command, _) = ctx.change(&project, Change::RevokeParticipant(request.participant))?;
+    Ok(Plan::new(command, v1::RevokeParticipantResponse {}))
+}
+
+pub(super) fn restore_participant(ctx: &Context<'_>, request: v1::RestoreParticipantRequest) -> Result<Plan, ApiError> {
+    let project = ctx.project(&request.parent)?;
+    name_in::<ParticipantName>("participant", &request.participant)?;
+    let (command, _) = ctx.change(&project, Change::RestoreParticipant(request.participant))?;
+    Ok(Plan::new(command, v1::RestoreParticipantResponse {}))
+}
+
+pub(super) fn list_revocations(ctx: &Context<'_>, request: v1::ListRevocationsRequest) -> Result<Plan, ApiError> {
+    let access = ctx.table.access.of(&ctx.project(&request.parent)?);
+    let unexpired = access.revoked_tokens.iter().filter(|(_, expires)| **expires > ctx.now);
+    let tokens = unexpired.map(|(id, expires)| describe(TokenId(*id), *expires)).collect();
+    let participants = access.revoked_participants.iter().cloned().collect();
+    Ok(Plan::new(None, v1::ListRevocationsResponse { participants, tokens }))
+}
+
+/// Returns the id and the expiry of a token. The token is not verified, because a token that becomes valid only later
+/// must be revocable too. A token of another project is refused, because revoking it here would have no effect.
+fn read_token_of_project(
+    ctx: &Context<'_>,
+    project: &ProjectId,
+    token: &str,
+) -> Result<(TokenId, Timestamp), ApiError> {
+    if token.len() > MAX_CREDENTIAL_BYTES {
+        return Err(ApiError::too_large("token", MAX_CREDENTIAL_BYTES, token.len()));
+    }
+    let not_a_token =
+        || ApiError::field_invalid("token", "must be a JWT; revoke keys with RevokeApiKey or RevokeRoomKey");
+    let read = Unverified::read(token).ok_or_else(not_a_token)?;
+    let belongs = match read.kid {
+        Some(_) => read.subject.is_some_and(|sub| sub == project.as_str() || sub == project_uuid(project).to_string()),
+        None => provider_of(token, ctx.table).is_some_and(|(owner, ..)| owner == project),
+    };
+    match belongs {
+        true => Ok((TokenId::of(token), read.expires)),
+        false => Err(ApiError::field_invalid("token", "must be a token of this project")),
+    }
+}
+
+fn parse_id_and_expiry(
+    ctx: &Context<'_>,
+    id: &str,
+    expire_time: Option<prost_types::Timestamp>,
+) -> Result<(TokenId, Timestamp), ApiError> {
+    let mut bytes = [0; 16];
+    hex::decode_to_slice(id, &mut bytes)
+        .map_err(|_| ApiError::field_invalid("token_id", "must be 32 hexadecimal digits"))?;
+    let expires = expire_time.map_or(Some(NEVER), |time| timestamp_from_protobuf(&time));
+    // A past time is probably a mistake, and would make the cluster forget the revocation at once.
+    let expires = expires.filter(|expires| *expires > ctx.now);
+    Ok((TokenId(bytes), expires.ok_or_else(|| ApiError::field_invalid("expire_time", "must be in the future"))?))
+}
+
+fn describe(id: TokenId, expires: Timestamp) -> v1::RevokedToken {
+    v1::RevokedToken { token_id: id.to_string(), expire_time: expire_time(expires) }
+}

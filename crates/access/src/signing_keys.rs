@@ -1,0 +1,103 @@
+//! Finds the key that signs a token: a built-in key, an API key, or a key of the operator.
+
+use std::time::Duration;
+
+use conclave_auth::{AccessibleRooms, KeyKind, KeyLookup, Rights, Role, RootKey, TokenKey, TokenSpec};
+use conclave_cluster::{ClusterTable, ClusterToken};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{ApiKeyFormat, ErrorReason};
+use conclave_types::{ProjectId, Timestamp};
+
+/// Id of the key that signs operator tokens. The ids of stored keys have no dot, so none can equal this id.
+pub(crate) const OPERATOR_TOKEN_KID: &str = "cluster.operator";
+/// Start of the id of the key with which operators sign participant tokens. The project's id follows.
+const OPERATORS_KID_PREFIX: &str = "operator.";
+const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(5 * 60);
+
+/// The signing keys of a cluster, including keys that have ended.
+pub(crate) struct SigningKeys<'a> {
+    pub table: &'a ClusterTable,
+    pub root: &'a RootKey,
+    pub audience: Option<&'a str>,
+}
+
+impl KeyLookup for SigningKeys<'_> {
+    fn key(&self, kid: &str) -> Option<TokenKey> {
+        if kid == OPERATOR_TOKEN_KID {
+            return Some(operator_token_key(self.root));
+        }
+        if let Some(project) = kid.strip_prefix(OPERATORS_KID_PREFIX) {
+            return Some(derived_key(self.root, kid, self.table.projects.get(&project.parse().ok()?)?));
+        }
+        match self.table.access.key(kid) {
+            Some((project, key)) if key.format() != ApiKeyFormat::BuiltIn => Some(derived_key(self.root, kid, project)),
+            _ => self.table.token_key(&kid.parse().ok()?).map(built_in_key),
+        }
+    }
+
+    fn kind(&self, kid: &str) -> KeyKind {
+        match self.table.access.key(kid).map(|(_, key)| key.format()) {
+            Some(ApiKeyFormat::Meshagent) => KeyKind::MeshAgent,
+            Some(ApiKeyFormat::Conclave | ApiKeyFormat::Unspecified) => KeyKind::ApiKey,
+            Some(ApiKeyFormat::BuiltIn) | None => KeyKind::BuiltIn,
+        }
+    }
+
+    fn audience(&self) -> Option<&str> {
+        self.audience
+    }
+}
+
+/// Returns a short-lived token that may call every method of `ProjectService`.
+pub fn operator_token(table: &ClusterTable, cluster_token: &ClusterToken, now: Timestamp) -> String {
+    let spec = TokenSpec {
+        participant: "operator".parse().expect("a valid name"),
+        role: Role::default(),
+        rooms: AccessibleRooms::All,
+        rights: Rights::default(),
+        lifetime: OPERATOR_TOKEN_LIFETIME,
+    };
+    conclave_auth::mint(&operator_token_key(&RootKey::new(cluster_token.root_key(table))), &spec, now)
+}
+
+/// Returns the key with which an operator signs a project's participant tokens. That is the project's built-in key
+/// until the key is rotated or revoked, because gateways of version 0.1.0 know no other key.
+pub fn signing_key_for_operator(
+    table: &ClusterTable,
+    cluster_token: &ClusterToken,
+    project: &ProjectId,
+) -> Result<TokenKey, ApiError> {
+    check_project_exists(table, project)?;
+    let mut keys = table.token_keys.values();
+    Ok(match keys.find(|key| key.project == *project && table.access.key(key.kid.as_str()).is_none()) {
+        Some(key) => built_in_key(key),
+        None => {
+            let root = RootKey::new(cluster_token.root_key(table));
+            derived_key(&root, &format!("{OPERATORS_KID_PREFIX}{project}"), project)
+        }
+    })
+}
+
+pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) -> Result<(), ApiError> {
+    match table.projects.contains(project) {
+        true => Ok(()),
+        false => Err(ApiError::new(ErrorReason::ProjectNotFound, format!("project {project} does not exist"))),
+    }
+}
+
+/// True if `kid` names a key with which operators sign participant tokens. Such a key never ends.
+pub(crate) fn is_operators_key(kid: &str) -> bool {
+    kid.starts_with(OPERATORS_KID_PREFIX)
+}
+
+pub(crate) fn derived_key(root: &RootKey, kid: &str, project: &ProjectId) -> TokenKey {
+    TokenKey { kid: kid.to_owned(), project: project.clone(), secret: root.signing_secret(kid).into_bytes().into() }
+}
+
+fn operator_token_key(root: &RootKey) -> TokenKey {
+    derived_key(root, OPERATOR_TOKEN_KID, &"operator".parse().expect("a valid project id"))
+}
+
+fn built_in_key(key: &conclave_cluster::TokenKey) -> TokenKey {
+    TokenKey { kid: key.kid.to_string(), project: key.project.clone(), secret: key.secret.bytes().into() }
+}

@@ -1,0 +1,208 @@
+//! Tests verification and management together, on a cluster table in memory.
+
+use std::sync::Arc;
+
+use conclave_cluster::{
+    Applied, Bootstrap, ClusterTable, ClusterToken, MetaCommand, Node, NodeState, PlannedShard, Replica, Secret,
+    TokenKey,
+};
+use conclave_proto::methods::{Call, Kind, METHODS};
+use conclave_proto::status::ApiError;
+use conclave_proto::time::duration_of_ms;
+use conclave_proto::v1::{self, ApiKeyFormat, ErrorReason};
+use conclave_types::{ClusterUuid, FeatureLevel, NodeUuid, ReplicaId, Timestamp};
+use jsonwebtoken::{EncodingKey, Header};
+use prost::Message;
+use serde_json::json;
+
+use crate::manage::{Context, plan};
+use crate::{Identity, Verified, Verifier};
+
+const DEMO: &str = "projects/demo";
+
+pub(crate) struct Scene {
+    table: ClusterTable,
+    cluster_token: ClusterToken,
+    verifier: Verifier,
+    now: Timestamp,
+}
+
+impl Scene {
+    pub fn new() -> Scene {
+        let (node, project) = (NodeUuid([1; 16]), "demo".parse::<conclave_types::ProjectId>().unwrap());
+        let bootstrap = Bootstrap {
+            cluster: ClusterUuid([2; 16]),
+            replication: 1,
+            secret: Secret::new([3; 32]),
+            nodes: vec![Node { node, address: "host:1".into(), zone: String::new(), state: NodeState::Up, store: 1 }],
+            meta_replicas: vec![Replica { replica: ReplicaId(1), node, store: 1 }],
+            shards: vec![PlannedShard { nodes: vec![node], preferred_leader: 0 }],
+            project: project.clone(),
+            token_key: TokenKey { kid: "first".parse().unwrap(), project, secret: Secret::new([4; 32]) },
+        };
+        let founded = conclave_cluster::apply::apply(None, &MetaCommand::Bootstrap(bootstrap.into()));
+        let Ok(Applied::Changed(table)) = founded else { panic!("{founded:?}") };
+        let cluster_token: ClusterToken = "the token of this test".parse().unwrap();
+        Scene {
+            table: ClusterTable { feature_level: FeatureLevel::LATEST, ..table },
+            verifier: Verifier::new(cluster_token.clone(), None),
+            cluster_token,
+            now: Timestamp(1_700_000_000_000),
+        }
+    }
+
+    pub fn operator(&self) -> String {
+        crate::operator_token(&self.table, &self.cluster_token, self.now)
+    }
+
+    pub async fn verify(&self, credential: &str) -> Result<Arc<Identity>, ApiError> {
+        match self.verifier.verify(credential, &self.table, self.now).await? {
+            Verified::Caller(identity) => Ok(identity),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    async fn refusal(&self, credential: &str) -> Option<ErrorReason> {
+        self.verify(credential).await.err().map(|error| error.reason)
+    }
+
+    async fn call<R: Call>(&mut self, credential: &str, request: R) -> Result<R::Response, ErrorReason> {
+        let caller = self.verify(credential).await.map_err(|error| error.reason)?;
+        let ctx = Context { table: &self.table, cluster_token: &self.cluster_token, caller: &caller, now: self.now };
+        let plan = plan(&ctx, &R::METHOD, &request.encode_to_vec()).map_err(|error| error.reason)?;
+        if let Some(command) = &plan.command
+            && let Applied::Changed(table) = conclave_cluster::apply::apply(Some(&self.table), command).unwrap()
+        {
+            self.table = table;
+        }
+        Ok(R::Response::decode(&plan.response[..]).unwrap())
+    }
+
+    /// Creates a key in the project `demo`. Returns the key's resource name and the key.
+    async fn key(&mut self, request: v1::CreateApiKeyRequest) -> (String, String) {
+        let request = v1::CreateApiKeyRequest { parent: DEMO.into(), ..request };
+        let created = self.call(&self.operator(), request).await.unwrap();
+        (created.api_key.unwrap().name, created.key)
+    }
+
+    async fn token(&mut self, signer: &str, participant: &str) -> String {
+        let (parent, participant) = (DEMO.into(), participant.into());
+        let request =
+            v1::CreateTokenRequest { parent, participant, scopes: vec!["admin".into()], ..Default::default() };
+        self.call(signer, request).await.unwrap().token
+    }
+}
+
+#[tokio::test]
+async fn table_holds_no_part_of_a_key_secret_and_another_cluster_token_verifies_no_key() {
+    let mut scene = Scene::new();
+    let (_, key) = scene.key(Default::default()).await;
+    assert_eq!(scene.refusal(&key).await, None);
+    let (stored, secret) = (scene.table.encode(), &key[key.len() - 16..]);
+    for form in [secret.as_bytes(), &hex::decode(secret).unwrap()] {
+        assert!(!stored.windows(form.len()).any(|part| part == form));
+    }
+    scene.verifier = Verifier::new("the token of another cluster".parse().unwrap(), None);
+    assert_eq!(scene.refusal(&key).await, Some(ErrorReason::TokenInvalid));
+}
+
+#[tokio::test]
+async fn each_revocation_refuses_a_cached_token_and_spares_a_bystander() {
+    for what in ["key", "token", "participant"] {
+        let mut scene = Scene::new();
+        let ((name, key), (_, other_key)) = (scene.key(Default::default()).await, scene.key(Default::default()).await);
+        let (token, bystander) = (scene.token(&key, "eve").await, scene.token(&other_key, "ada").await);
+        assert_eq!(scene.refusal(&token).await, None);
+        let parent = DEMO.to_owned();
+        match what {
+            "key" => scene.call(&other_key, v1::RevokeApiKeyRequest { name }).await.map(drop),
+            "token" => {
+                let request = v1::RevokeTokenRequest { parent, token: token.clone(), ..Default::default() };
+                scene.call(&key, request).await.map(drop)
+            }
+            _ => scene.call(&key, v1::RevokeParticipantRequest { parent, participant: "eve".into() }).await.map(drop),
+        }
+        .unwrap();
+        assert_eq!(scene.verify(&token).await.unwrap_err(), ApiError::token_revoked(what));
+        assert_eq!(scene.refusal(&bystander).await, None, "{what}");
+    }
+}
+
+#[tokio::test]
+async fn rotated_key_and_its_cached_token_end_with_the_overlap() {
+    let mut scene = Scene::new();
+    let (name, old) = scene.key(Default::default()).await;
+    let token = scene.token(&old, "ada").await;
+    let new = scene.call(&old, v1::RotateApiKeyRequest { name, overlap: Some(duration_of_ms(10)) }).await.unwrap().key;
+    for (later_ms, expected) in [(9, None), (1, Some(ErrorReason::TokenRevoked))] {
+        scene.now = scene.now.plus_ms(later_ms);
+        assert_eq!([scene.refusal(&old).await, scene.refusal(&token).await], [expected; 2]);
+        assert_eq!(scene.refusal(&new).await, None);
+    }
+}
+
+#[tokio::test]
+async fn operator_still_signs_tokens_after_the_built_in_key_is_revoked() {
+    let mut scene = Scene::new();
+    let operator = scene.operator();
+    let before = scene.token(&operator, "ada").await;
+    assert_eq!(scene.refusal(&before).await, None);
+    scene.call(&operator, v1::RevokeApiKeyRequest { name: format!("{DEMO}/apiKeys/first") }).await.unwrap();
+    let after = scene.token(&operator, "ada").await;
+    assert_eq!([scene.refusal(&before).await, scene.refusal(&after).await], [Some(ErrorReason::TokenInvalid), None]);
+}
+
+#[tokio::test]
+async fn project_key_cannot_become_an_operator_and_admin_token_cannot_get_a_key() {
+    let mut scene = Scene::new();
+    let as_operator = v1::CreateApiKeyRequest { parent: DEMO.into(), operator: true, ..Default::default() };
+    let ((name, operator), (_, key)) = (scene.key(as_operator.clone()).await, scene.key(Default::default()).await);
+    let token = scene.token(&operator, "ada").await;
+    let refusals = [
+        scene.call(&key, as_operator).await.err(),
+        scene.call(&key, v1::RotateApiKeyRequest { name: name.clone(), overlap: None }).await.err(),
+        scene.call(&key, v1::RevokeApiKeyRequest { name }).await.err(),
+        scene.call(&key, v1::ListApiKeysRequest { parent: "projects/other".into() }).await.err(),
+        scene.call(&key, v1::ListProjectsRequest {}).await.err(),
+        scene.call(&token, v1::CreateApiKeyRequest { parent: DEMO.into(), ..Default::default() }).await.err(),
+    ];
+    assert_eq!(refusals, [Some(ErrorReason::ScopeMissing); 6]);
+    assert_eq!(scene.call(&operator, v1::ListProjectsRequest {}).await.unwrap().projects.len(), 1);
+}
+
+#[tokio::test]
+async fn only_a_meshagent_key_signs_tokens_without_expiry_and_no_api_key_signs_lists_as_sections() {
+    for (format, without_expiry) in
+        [(ApiKeyFormat::Meshagent, None), (ApiKeyFormat::Conclave, Some(ErrorReason::TokenInvalid))]
+    {
+        let mut scene = Scene::new();
+        let (_, key) = scene.key(v1::CreateApiKeyRequest { format: format.into(), ..Default::default() }).await;
+        let parts = conclave_auth::api_key::split(&key).unwrap();
+        let sub = conclave_auth::api_key::project_uuid(&"demo".parse().unwrap()).to_string();
+        let sign = |exp: Option<u64>, admin| {
+            let grants = json!([{"name": "api", "scope": {"admin": admin}}]);
+            let claims = json!({"name": "ada", "sub": sub, "kid": parts.kid, "exp": exp, "grants": grants});
+            jsonwebtoken::encode(&Header::default(), &claims, &EncodingKey::from_secret(parts.secret.as_bytes()))
+                .unwrap()
+        };
+        assert_eq!(scene.refusal(&sign(Some(scene.now.0), json!({}))).await, None);
+        assert_eq!(scene.refusal(&sign(None, json!({}))).await, without_expiry);
+        assert_eq!(scene.refusal(&sign(Some(scene.now.0), json!([]))).await, Some(ErrorReason::TokenInvalid));
+    }
+}
+
+#[tokio::test]
+async fn every_project_method_has_a_handler_and_an_operator_token_calls_no_other_method() {
+    let scene = Scene::new();
+    let caller = scene.verify(&scene.operator()).await.unwrap();
+    let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };
+    for method in METHODS {
+        let is_handled = plan(&ctx, method, &[]).err().is_none_or(|error| error.reason != ErrorReason::Unimplemented);
+        assert_eq!(
+            [is_handled, caller.check_may_call(method).is_ok()],
+            [method.kind == Kind::Project; 2],
+            "{}",
+            method.name
+        );
+    }
+}

@@ -1,0 +1,125 @@
+//! Verifies a credential of any kind.
+
+use std::sync::Arc;
+
+use conclave_auth::api_key::{self, ApiKeyParts};
+use conclave_auth::token::Unverified;
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId};
+use conclave_cluster::{ClusterTable, ClusterToken};
+use conclave_proto::status::ApiError;
+use conclave_proto::v1::{ApiKeyFormat, IdentityProvider};
+use conclave_types::{ProjectId, Timestamp};
+use parking_lot::Mutex;
+
+use crate::cache::{Cache, Entry};
+use crate::signing_keys::{OPERATOR_TOKEN_KID, SigningKeys};
+use crate::{Credential, Identity};
+
+/// Maximum size of a credential. The tokens of identity providers are the largest.
+pub(crate) const MAX_CREDENTIAL_BYTES: usize = 16 << 10;
+/// Time after which the token of an identity provider is verified again, because the provider may withdraw its key.
+const PROVIDER_TOKEN_CACHED_MS: u64 = 60_000;
+
+/// Verifies the credentials of one cluster, and caches the results.
+pub struct Verifier {
+    cluster_token: ClusterToken,
+    /// The name that a participant token's `aud` must contain if the token has one.
+    audience: Option<String>,
+    providers: conclave_oidc::Verifier,
+    cache: Mutex<Cache>,
+}
+
+/// The result of verifying a credential.
+#[derive(Debug)]
+pub enum Verified {
+    Caller(Arc<Identity>),
+    /// A room key with a valid signature. Ask its room for the rest; see [`Identity::of_room_key`].
+    RoomKey(RoomKeyId),
+}
+
+impl Verifier {
+    pub fn new(cluster_token: ClusterToken, audience: Option<String>) -> Self {
+        Verifier { cluster_token, audience, providers: conclave_oidc::Verifier::new(), cache: Mutex::default() }
+    }
+
+    /// Verifies a credential against `table`. An empty string counts as a missing credential. `now` is the wall clock.
+    /// Waits only if the public keys of an identity provider must be fetched.
+    pub async fn verify(&self, credential: &str, table: &ClusterTable, now: Timestamp) -> Result<Verified, ApiError> {
+        if credential.is_empty() {
+            return Err(ApiError::token_missing());
+        }
+        if credential.len() > MAX_CREDENTIAL_BYTES {
+            return Err(ApiError::token_invalid());
+        }
+        // The cache only saves work. Revocations are checked on every call, and a cached credential that fails the
+        // check is verified anew, so that every gateway gives the same answer.
+        let cached = self.cache.lock().get(credential);
+        if let Some(entry) = cached.filter(|entry| now < entry.until && entry.identity.check(table, now).is_ok()) {
+            return Ok(Verified::Caller(entry.identity));
+        }
+        let root = RootKey::new(self.cluster_token.root_key(table));
+        if let Some(id) = RoomKeyId::verify(&root, credential) {
+            return Ok(Verified::RoomKey(id));
+        }
+        let (identity, until) = if let Some(parts) = api_key::split(credential) {
+            (verify_api_key(parts, table, &root).ok_or_else(ApiError::token_invalid)?, NEVER)
+        } else if let Some(kid) = Unverified::read(credential).ok_or_else(ApiError::token_invalid)?.kid {
+            let keys = SigningKeys { table, root: &root, audience: self.audience.as_deref() };
+            (verify_token(credential, kid, &keys, now)?, NEVER)
+        } else {
+            let identity = Box::pin(self.verify_provider_token(credential, table, now)).await?;
+            (identity, now.plus_ms(PROVIDER_TOKEN_CACHED_MS))
+        };
+        identity.check(table, now)?;
+        let identity = Arc::new(identity);
+        self.cache.lock().insert(credential, Entry { identity: identity.clone(), until });
+        Ok(Verified::Caller(identity))
+    }
+
+    async fn verify_provider_token(
+        &self,
+        token: &str,
+        table: &ClusterTable,
+        now: Timestamp,
+    ) -> Result<Identity, ApiError> {
+        let (project, provider, settings) = provider_of(token, table).ok_or_else(ApiError::token_invalid)?;
+        let claims = self.providers.verify(token, project, settings, now).await?.into();
+        let (provider, settings) = (provider.to_owned(), settings.clone());
+        Ok(Identity { claims, credential: Credential::ProviderToken { provider, settings, id: TokenId::of(token) } })
+    }
+}
+
+/// Finds the identity provider that a token claims to come from. Of several audiences, the first known one decides.
+pub(crate) fn provider_of<'a>(
+    token: &str,
+    table: &'a ClusterTable,
+) -> Option<(&'a ProjectId, &'a str, &'a Arc<IdentityProvider>)> {
+    let (issuer, audiences) = conclave_oidc::issuer_and_audiences(token)?;
+    audiences.iter().find_map(|audience| table.access.provider(&issuer, audience))
+}
+
+fn verify_token(token: &str, kid: String, keys: &SigningKeys<'_>, now: Timestamp) -> Result<Identity, ApiError> {
+    let claims = conclave_auth::verify(token, keys, now)?.into();
+    let credential = match kid == OPERATOR_TOKEN_KID {
+        true => Credential::OperatorToken,
+        false => Credential::Token { kid, id: TokenId::of(token) },
+    };
+    Ok(Identity { claims, credential })
+}
+
+fn verify_api_key(parts: ApiKeyParts<'_>, table: &ClusterTable, root: &RootKey) -> Option<Identity> {
+    let ApiKeyParts { kid, secret, project: uuid } = parts;
+    let (project, key) = table.access.key(&kid).filter(|(_, key)| key.format() != ApiKeyFormat::BuiltIn)?;
+    if !root.is_signing_secret(&kid, secret) || uuid.is_some_and(|uuid| uuid != api_key::project_uuid(project)) {
+        return None;
+    }
+    let claims = Claims {
+        project: project.clone(),
+        participant: format!("key-{}", kid.get(..8)?).parse().ok()?,
+        role: Role::default(),
+        rooms: AccessibleRooms::All,
+        rights: Rights::owner(),
+        expires: NEVER,
+    };
+    Some(Identity { claims: claims.into(), credential: Credential::ApiKey { kid, operator: key.operator } })
+}

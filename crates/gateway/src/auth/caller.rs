@@ -1,0 +1,164 @@
+//! Follows a verified caller while its calls are open: signs its claims for hosts, and notices when its access ends.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_access::{Credential, Identity};
+use conclave_auth::{CLAIMS_HEADER, Claims};
+use conclave_cluster::TableWatch;
+use conclave_proto::status::ApiError;
+use conclave_types::{Clock, ProjectId};
+use http::{HeaderMap, HeaderName, HeaderValue};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::room_keys::RoomKeysInUse;
+use crate::wire::Onward;
+
+/// Longest single sleep. A credential may be valid for longer than a timer can run.
+const MAX_SLEEP_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
+
+/// The sources from which open calls learn of revocations.
+pub(super) struct Revocations {
+    pub table: TableWatch,
+    pub room_keys: RoomKeysInUse,
+}
+
+/// A verified caller.
+#[derive(Clone)]
+pub struct Caller {
+    pub claims: Arc<Claims>,
+    signer: ClaimsSigner,
+}
+
+/// Signs the claims of a caller's credential, so that a host can trust the claims without verifying the credential.
+#[derive(Clone)]
+pub struct ClaimsSigner(Arc<Shared>);
+
+struct Shared {
+    secret: [u8; 32],
+    /// The identity of the caller's newest credential.
+    identity: Mutex<Arc<Identity>>,
+    /// Notified when `identity` is replaced.
+    renewed: Notify,
+    clock: Arc<dyn Clock>,
+    revocations: Arc<Revocations>,
+}
+
+impl Caller {
+    pub(super) fn new(
+        identity: Arc<Identity>,
+        secret: [u8; 32],
+        clock: Arc<dyn Clock>,
+        revocations: Arc<Revocations>,
+    ) -> Caller {
+        let claims = identity.claims.clone();
+        let shared = Shared { secret, identity: Mutex::new(identity), renewed: Notify::new(), clock, revocations };
+        Caller { claims, signer: ClaimsSigner(Arc::new(shared)) }
+    }
+
+    /// Returns a caller that nothing revokes.
+    #[cfg(test)]
+    pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
+        let credential = Credential::ApiKey { kid: String::new(), operator: false };
+        let revocations = Revocations { table: tokio::sync::watch::channel(None).1, room_keys: Default::default() };
+        Caller::new(Arc::new(Identity { claims: claims.into(), credential }), [0; 32], clock, revocations.into())
+    }
+
+    pub fn project(&self) -> &ProjectId {
+        &self.claims.project
+    }
+
+    /// Returns the identity of the caller's newest credential.
+    pub fn identity(&self) -> Arc<Identity> {
+        self.signer.0.identity.lock().clone()
+    }
+
+    /// Waits until the caller's credential has expired or is revoked, and returns the error for the caller. After a
+    /// [renewal](Self::prolong), only the newer credential counts.
+    pub async fn wait_for_end_of_access(&self) -> ApiError {
+        tokio::select! {
+            biased;
+            () = self.wait_for_expiry() => ApiError::token_expired(),
+            error = self.wait_for_revocation() => error,
+        }
+    }
+
+    /// Reads the wall clock once and then uses timers, so that a jump of the wall clock does not close open streams.
+    async fn wait_for_expiry(&self) {
+        let mut counted = self.signer.0.clock.wall();
+        loop {
+            let left_ms = self.identity().claims.expires.0.saturating_sub(counted.0).min(MAX_SLEEP_MS);
+            if left_ms == 0 {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(left_ms)).await;
+            counted = counted.plus_ms(left_ms);
+        }
+    }
+
+    /// Waits until the caller's credential is revoked or its key ends, and returns the error for the caller.
+    pub async fn wait_for_revocation(&self) -> ApiError {
+        let Shared { renewed, clock, revocations, .. } = &*self.signer.0;
+        let mut tables = revocations.table.clone();
+        let mut room_key;
+        loop {
+            let renewed = renewed.notified();
+            let (identity, now) = (self.identity(), clock.wall());
+            let checked = tables.borrow_and_update().as_ref().map(|table| identity.check_revocation(table, now));
+            let key_left_ms = match checked {
+                Some(Err(error)) => return error,
+                Some(Ok(Some(end))) => end.0.saturating_sub(now.0).min(MAX_SLEEP_MS),
+                Some(Ok(None)) | None => MAX_SLEEP_MS,
+            };
+            // The previous turn's registration is dropped only after this one is made, so no revocation gets lost.
+            room_key = match identity.credential {
+                Credential::RoomKey(id) => Some(revocations.room_keys.watch(id)),
+                _ => None,
+            };
+            let room_key_revoked = async {
+                match &room_key {
+                    Some(revoked) => revoked.cancelled().await,
+                    None => pending().await,
+                }
+            };
+            tokio::select! {
+                biased;
+                () = renewed => {}
+                () = room_key_revoked => return ApiError::token_revoked("room key"),
+                Ok(()) = tables.changed() => {}
+                () = tokio::time::sleep(Duration::from_millis(key_left_ms)) => {}
+            }
+        }
+    }
+
+    /// Replaces the caller's credential with `newer` for all of the caller's open streams, unless `newer` expires
+    /// earlier. The two must have the same claims, apart from the expiry time. If other claims differ, returns false
+    /// and changes nothing.
+    pub fn prolong(&self, newer: &Caller) -> bool {
+        let newer = newer.identity();
+        let mut newest = self.signer.0.identity.lock();
+        let is_the_same = *newer.claims == Claims { expires: newer.claims.expires, ..(*newest.claims).clone() };
+        if is_the_same && newer.claims.expires >= newest.claims.expires {
+            *newest = newer;
+            self.signer.0.renewed.notify_waiters();
+        }
+        is_the_same
+    }
+
+    /// Returns the headers and claims to forward to hosts for this caller.
+    pub fn onward(&self, headers: &HeaderMap) -> Onward {
+        Onward::new(headers, self.signer.clone())
+    }
+}
+
+impl ClaimsSigner {
+    /// Returns the header that passes the caller's claims to a host, with the gateway's signature. A host accepts the
+    /// signature for only one minute, so the gateway signs the claims again for each retry.
+    pub fn header(&self) -> (HeaderName, HeaderValue) {
+        let Shared { secret, identity, clock, .. } = &*self.0;
+        let text = conclave_auth::claims_header_value(secret, &identity.lock().claims, clock.wall());
+        (HeaderName::from_static(CLAIMS_HEADER), HeaderValue::try_from(text).expect("base64 is a header value"))
+    }
+}

@@ -1,0 +1,133 @@
+//! Asks the leaders of shards what room keys allow, and notices when the key of an open stream is revoked.
+//!
+//! Room keys are too many for the cluster table, so no change is pushed to gateways. Instead a gateway regularly asks
+//! about all keys of its open streams, with one call for each shard and batch.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use conclave_access::{Credential, Identity};
+use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId};
+use conclave_cluster::ClusterTable;
+use conclave_proto::internal::v1::{LookUpRoomKeysRequest, LookUpRoomKeysResponse, RoomKeyAddress, RoomKeyGrant};
+use conclave_proto::status::ApiError;
+use conclave_types::ShardId;
+use conclave_types::limits::MAX_ROOM_KEY_LOOKUPS;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
+use http::HeaderMap;
+use parking_lot::Mutex;
+use prost::Message;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+
+use super::Authority;
+use crate::frames::framed;
+use crate::unary::Call;
+
+const LOOK_UP_PATH: &str = "/conclave.internal.v1.RoomKeyLookupService/LookUpRoomKeys";
+/// Time between two checks. Half of the two seconds within which a revocation must end streams.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The room keys of the gateway's open streams. Each key has a token that is cancelled when the key is revoked.
+#[derive(Default)]
+pub(super) struct RoomKeysInUse(Mutex<BTreeMap<RoomKeyId, Weak<CancellationToken>>>);
+
+impl RoomKeysInUse {
+    /// Has the key checked for as long as the returned token is held.
+    pub fn watch(&self, id: RoomKeyId) -> Arc<CancellationToken> {
+        let mut keys = self.0.lock();
+        let known = keys.entry(id).or_default();
+        known.upgrade().unwrap_or_else(|| {
+            let revoked = Arc::default();
+            *known = Arc::downgrade(&revoked);
+            revoked
+        })
+    }
+
+    /// Checks the watched keys again and again. Never returns.
+    pub async fn poll(&self, authority: &Authority) {
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // Each shard has at most one check running, so a slow shard neither delays the others nor gets more load.
+        let (mut running, mut busy_shards) = (FuturesUnordered::new(), BTreeSet::new());
+        loop {
+            tokio::select! {
+                biased;
+                Some(shard) = running.next() => drop(busy_shards.remove(&shard)),
+                _ = ticks.tick() => {
+                    let Ok(table) = authority.table() else { continue };
+                    for (shard, keys) in self.by_shard(&table) {
+                        if busy_shards.insert(shard) {
+                            running.push(self.check_shard(authority, table.clone(), keys).map(move |()| shard));
+                        }
+                    }
+                }
+            }
+        }
+    }
+
+    fn by_shard(&self, table: &ClusterTable) -> BTreeMap<ShardId, Vec<RoomKeyId>> {
+        let mut keys = self.0.lock();
+        keys.retain(|_, revoked| revoked.strong_count() > 0);
+        let mut by_shard: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for id in keys.keys() {
+            by_shard.entry(shard_of(table, id)).or_default().push(*id);
+        }
+        by_shard
+    }
+
+    async fn check_shard(&self, authority: &Authority, table: Arc<ClusterTable>, ids: Vec<RoomKeyId>) {
+        join_all(ids.chunks(MAX_ROOM_KEY_LOOKUPS).map(|ids| self.check(authority, &table, ids))).await;
+    }
+
+    async fn check(&self, authority: &Authority, table: &ClusterTable, ids: &[RoomKeyId]) {
+        // A shard that does not answer serves no stream either, so its streams may stay open until it answers.
+        let Ok(grants) = look_up(authority, table, ids).await else { return };
+        let keys = self.0.lock();
+        let gone = ids.iter().zip(grants).filter(|(_, grant)| !grant.found);
+        gone.filter_map(|(id, _)| keys.get(id)?.upgrade()).for_each(|revoked| revoked.cancel());
+    }
+}
+
+/// Reads keys of one shard from its leader, and returns them in the same order.
+pub(super) async fn look_up(
+    authority: &Authority,
+    table: &ClusterTable,
+    ids: &[RoomKeyId],
+) -> Result<Vec<RoomKeyGrant>, ApiError> {
+    let Some(first) = ids.first() else { return Ok(Vec::new()) };
+    let address = |id: &RoomKeyId| RoomKeyAddress {
+        slot: id.room.slot.0.into(),
+        room_number: id.room.number.0,
+        key_number: id.number,
+    };
+    let request = framed(&LookUpRoomKeysRequest { keys: ids.iter().map(address).collect() });
+    let gateway = authority.caller(Arc::new(gateway_identity()), table)?;
+    let call = Call::new(&authority.core, &gateway, LOOK_UP_PATH, &HeaderMap::new());
+    // Every failure is reported as retryable, because the key itself may be fine.
+    let answer = call.forward_read_to_shard(shard_of(table, first), request).await.map_err(|status| {
+        tracing::debug!(%status, "room keys could not be looked up");
+        ApiError::no_leader()
+    })?;
+    Ok(LookUpRoomKeysResponse::decode(answer.message()).map_err(|_| ApiError::internal("room keys"))?.keys)
+}
+
+fn shard_of(table: &ClusterTable, id: &RoomKeyId) -> ShardId {
+    conclave_placement::shard_of(id.room.slot, table.shard_count())
+}
+
+/// Returns an identity without rights. The host checks only that a gateway has signed it.
+fn gateway_identity() -> Identity {
+    let claims = Claims {
+        project: "gateway".parse().expect("a valid project id"),
+        participant: "gateway".parse().expect("a valid name"),
+        role: Role::default(),
+        rooms: AccessibleRooms::All,
+        rights: Rights::default(),
+        expires: NEVER,
+    };
+    Identity { claims: claims.into(), credential: Credential::OperatorToken }
+}
