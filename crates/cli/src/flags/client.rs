@@ -11,14 +11,8 @@ use conclave_tls::{ClientTls, FileKind, TlsError};
 use conclave_types::RoomName;
 use conclave_types::limits::{MAX_LOG_BYTES_RANGE, MAX_MESSAGES_RANGE};
 
-use super::commit::{self, CommitArgs};
 use super::duration;
 use super::events::FollowArgs;
-use super::messaging::MessagingCommand;
-use super::participants::ParticipantsCommand;
-use super::queue::QueueCommand;
-use super::state::StateCommand;
-use super::sync::SyncCommand;
 
 /// Connection and output flags shared by all client commands.
 #[derive(Debug, Clone, Args)]
@@ -160,40 +154,6 @@ pub struct Labels {
     /// Key-value pair for the room's annotations; may be repeated
     #[arg(long = "annotation", value_name = "KEY=VALUE", value_parser = parse_key_value_pair)]
     pub annotations: Vec<(String, String)>,
-}
-
-#[derive(Debug, Clone, Subcommand)]
-pub enum RoomCommand {
-    /// Send, receive and acknowledge items; inspect, configure and purge queues
-    Queue {
-        #[command(subcommand)]
-        command: QueueCommand,
-    },
-    /// Post and follow durable messages; send and receive ephemeral messages
-    Messaging {
-        #[command(subcommand)]
-        command: MessagingCommand,
-    },
-    /// Work with the room's shared documents
-    Sync {
-        #[command(subcommand)]
-        command: SyncCommand,
-    },
-    /// Read, write and watch the room's key-value state
-    #[command(after_help = "Exit status: 3 if a condition does not hold, 4 if `get` finds no entry, \
-                            2 for invalid arguments, and 1 for other failures.")]
-    State {
-        #[command(subcommand)]
-        command: StateCommand,
-    },
-    /// Apply several writes to the room's state, queues, messages and documents: all of them, or none
-    #[command(after_help = commit::FILE_HELP)]
-    Commit(CommitArgs),
-    /// List or watch the room's participants, or join the room as a participant
-    Participants {
-        #[command(subcommand)]
-        command: ParticipantsCommand,
-    },
 }
 
 /// Content to send. Each flag may be repeated, and each use produces one item or message.

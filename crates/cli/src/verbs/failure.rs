@@ -29,7 +29,7 @@ pub fn explain(error: &anyhow::Error) -> String {
 /// Returns the exit status of a failed command.
 ///
 /// - 3: the condition of a conditional write was not met.
-/// - 4: the requested state entry does not exist.
+/// - 4: the requested state entry or secret does not exist.
 /// - 1: any other failure.
 ///
 /// Scripts expect the first two results and need to tell them from real errors. clap uses status 2 for invalid
@@ -37,7 +37,7 @@ pub fn explain(error: &anyhow::Error) -> String {
 pub fn exit_status(error: &anyhow::Error) -> u8 {
     match reason_of(error) {
         Some(ErrorReason::ConditionFailed) => 3,
-        Some(ErrorReason::EntryNotFound) => 4,
+        Some(ErrorReason::EntryNotFound | ErrorReason::SecretNotFound) => 4,
         _ => 1,
     }
 }
@@ -78,6 +78,14 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         }
         ErrorReason::TokenExpired => "make a new token with `conclave token create`",
         ErrorReason::ScopeMissing => "use a token that grants this, as `conclave token create --scope` makes them",
+        ErrorReason::ProviderUnavailable => "try again, and check the issuer in `conclave providers list`",
+        ErrorReason::ProjectNotFound => "check --project, or create the project with `conclave projects create`",
+        ErrorReason::ProjectFull => "see what takes the space with `conclave keys list` and `conclave revocations`",
+        ErrorReason::KeyNotFound => "look for the key in `conclave keys list` or `conclave room keys list`",
+        ErrorReason::InviteUsed => "ask for a new invite",
+        ErrorReason::RoomKeyLimit => "revoke keys with `conclave room keys revoke`",
+        ErrorReason::SecretNotFound => "look for the name in `conclave room secrets list`",
+        ErrorReason::SecretLimit => "delete secrets with `conclave room secrets delete`",
         ErrorReason::RoomNotFound => "create the room with `conclave rooms create`",
         ErrorReason::RoomExists | ErrorReason::DocumentExists => "choose another name, or use what is there",
         ErrorReason::EtagMismatch => "read the room again and decide again",
@@ -97,7 +105,7 @@ fn remedy(reason: ErrorReason) -> Option<&'static str> {
         ErrorReason::PatchTestFailed => "read the document again and patch what it holds now",
         ErrorReason::NeedSync => "open the document and push what its state vector lacks",
         ErrorReason::EntryNotFound => "look for the key in `conclave room state list`",
-        ErrorReason::ConditionFailed => "read the entry again with `conclave room state get`, and decide again",
+        ErrorReason::ConditionFailed => "read the data again, such as with `conclave room state get`, and decide again",
         ErrorReason::RevisionTooOld => {
             "use a newer revision, or keep more changes from now on with `conclave room state limits --max-changes`"
         }
@@ -168,7 +176,7 @@ mod tests {
         assert!(explained(&[("index", "0"), ("value", "/wA=")]).contains("\nvalue in base64: /wA=\n"));
         assert!(explained(&[("index", "0"), ("delivery", "STALE")]).contains("\ndelivery: STALE\n"));
         let single_write = explained(&[("revision", "7")]);
-        assert!(single_write.contains("CONDITION_FAILED\nremedy: read the entry again"), "{single_write}");
+        assert!(single_write.contains("CONDITION_FAILED\nremedy: read the data again"), "{single_write}");
     }
 
     #[test]
