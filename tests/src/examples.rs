@@ -12,6 +12,8 @@ const FOLDER: &str = "CONCLAVE_CLIENTS";
 /// Marker file that `cargo xtask test` creates after fetching a program's dependencies. If the marker exists but the
 /// built program does not, the program failed to compile. The test then fails instead of being skipped.
 const FETCHED: &str = ".fetched";
+/// Marker file that `cargo xtask test` writes when `build.sh` has succeeded.
+const BUILT: &str = ".built";
 
 /// The example programs of one language.
 pub struct Example {
@@ -53,10 +55,13 @@ impl Example {
     pub fn folder(&self) -> Result<PathBuf> {
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from).join(self.language);
-        let is_built = folder.join(self.built).is_file();
+        // A build script creates the program first and runs the linters afterwards, so the program alone proves nothing.
+        let has_failed =
+            ["build.sh", FETCHED].iter().all(|file| folder.join(file).is_file()) && !folder.join(BUILT).is_file();
+        let is_built = folder.join(self.built).is_file() && !has_failed;
         assert!(
             is_built || !folder.join(FETCHED).is_file(),
-            "the program does not compile: build.sh in {} says why",
+            "the program does not compile or fails its linter: build.sh in {} says why",
             folder.display()
         );
         let how = "cargo xtask test does, where the language's tools are, or the scripts in tests/clients";
