@@ -69,11 +69,18 @@ impl LaterSections {
             },
             serve: section.serve,
         });
-        Rights { files, calls, secrets: paths(&self.secrets), keys: self.keys == Some(json!({})), ..Rights::default() }
+        // Unlike other sections, `secrets` must list its paths. MeshAgent's standard tokens have `"secrets": {}` with
+        // another meaning, and must not open a room's secrets.
+        let secrets = match paths(&self.secrets) {
+            PathRights::All => PathRights::None,
+            listed if listed == all_listed() => PathRights::All,
+            listed => listed,
+        };
+        Rights { files, calls, secrets, keys: self.keys == Some(json!({})), ..Rights::default() }
     }
 
     pub(super) fn of(rights: &Rights) -> LaterSections {
-        let paths = |rights| {
+        let paths = |rights: &PathRights| {
             let grant = |path, read_only| KeyGrant { path, read_only };
             section_for_path_rights(rights, grant, |paths| json!(KeyValueRightsJson { paths }))
         };
@@ -82,7 +89,7 @@ impl LaterSections {
         LaterSections {
             files: paths(&rights.files),
             calls: (rights.calls != CallRights::default()).then(|| json!(calls)),
-            secrets: paths(&rights.secrets),
+            secrets: paths(&if rights.secrets == PathRights::All { all_listed() } else { rights.secrets.clone() }),
             keys: rights.keys.then(|| json!({})),
             storage: None,
             agents: None,
@@ -99,6 +106,11 @@ fn paths(section: &Option<Value>) -> PathRights {
     read(section).map_or(PathRights::None, |section: KeyValueRightsJson| {
         path_rights_from_grants(&section.paths, |grant| (&grant.path, grant.read_only))
     })
+}
+
+/// Returns a list of paths that grants every path.
+fn all_listed() -> PathRights {
+    PathRights::Paths(vec![GrantedPath { pattern: "*".into(), read_only: false }])
 }
 
 fn as_prefixes(rights: PathRights) -> PathRights {
@@ -133,6 +145,12 @@ mod tests {
         let agents = json!({"allowed_toolkits": ["math"], "register_public_toolkit": false, "call": true});
         assert_eq!(scopes(json!({"storage": storage, "agents": agents})), ["files.read=in/*", "calls.call=math"]);
         assert_eq!(scopes(json!({"agents": {"use_tools": false}})), ["calls.serve"]);
+    }
+
+    #[test]
+    fn secrets_are_granted_only_by_a_list_of_paths() {
+        assert_eq!(scopes(json!({"secrets": {}, "sync": {}})), ["sync"]);
+        assert_eq!(scopes(json!({"secrets": {"paths": [{"path": "*"}]}})), ["secrets"]);
     }
 
     #[test]
