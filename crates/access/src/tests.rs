@@ -171,6 +171,16 @@ async fn project_key_cannot_become_an_operator_and_admin_token_cannot_get_a_key(
 }
 
 #[tokio::test]
+async fn operator_key_creates_no_token_that_would_outlive_its_revocation() {
+    let mut scene = Scene::new();
+    let (_, operator) = scene.key(v1::CreateApiKeyRequest { operator: true, ..Default::default() }).await;
+    scene.call(&operator, v1::CreateProjectRequest { name: "projects/other".into() }).await.unwrap();
+    let request =
+        v1::CreateTokenRequest { parent: "projects/other".into(), participant: "ada".into(), ..Default::default() };
+    assert_eq!(scene.call(&operator, request).await.err(), Some(ErrorReason::ScopeMissing));
+}
+
+#[tokio::test]
 async fn only_a_meshagent_key_signs_tokens_without_expiry_and_no_api_key_signs_lists_as_sections() {
     for (format, without_expiry) in
         [(ApiKeyFormat::Meshagent, None), (ApiKeyFormat::Conclave, Some(ErrorReason::TokenInvalid))]

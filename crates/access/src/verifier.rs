@@ -1,15 +1,19 @@
 //! Verifies a credential of any kind.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 
 use conclave_auth::api_key::{self, ApiKeyParts};
 use conclave_auth::token::Unverified;
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, Role, RoomKeyId, RootKey, TokenId};
 use conclave_cluster::{ClusterTable, ClusterToken};
 use conclave_proto::status::ApiError;
-use conclave_proto::v1::{ApiKeyFormat, IdentityProvider};
+use conclave_proto::v1::{ApiKeyFormat, ErrorReason, IdentityProvider};
 use conclave_types::{ProjectId, Timestamp};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 use crate::cache::{Cache, Entry};
 use crate::signing_keys::{OPERATOR_TOKEN_KID, SigningKeys};
@@ -19,6 +23,9 @@ use crate::{Credential, Identity};
 pub(crate) const MAX_CREDENTIAL_BYTES: usize = 16 << 10;
 /// Time after which the token of an identity provider is verified again, because the provider may withdraw its key.
 const PROVIDER_TOKEN_CACHED_MS: u64 = 60_000;
+/// Maximum number of calls that wait for the public keys of identity providers. Anyone can make a call wait, with a
+/// forged token that names an unknown key. Such calls must not use up the gateway's limit on concurrent calls.
+const MAX_WAITING_CALLS: usize = 256;
 
 /// Verifies the credentials of one cluster, and caches the results.
 pub struct Verifier {
@@ -26,6 +33,7 @@ pub struct Verifier {
     /// The name that a participant token's `aud` must contain if the token has one.
     audience: Option<String>,
     providers: conclave_oidc::Verifier,
+    waiting: Semaphore,
     cache: Mutex<Cache>,
 }
 
@@ -39,7 +47,13 @@ pub enum Verified {
 
 impl Verifier {
     pub fn new(cluster_token: ClusterToken, audience: Option<String>) -> Self {
-        Verifier { cluster_token, audience, providers: conclave_oidc::Verifier::new(), cache: Mutex::default() }
+        Verifier {
+            cluster_token,
+            audience,
+            providers: conclave_oidc::Verifier::new(),
+            waiting: Semaphore::new(MAX_WAITING_CALLS),
+            cache: Mutex::default(),
+        }
     }
 
     /// Verifies a credential against `table`. An empty string counts as a missing credential. `now` is the wall clock.
@@ -83,7 +97,15 @@ impl Verifier {
         now: Timestamp,
     ) -> Result<Identity, ApiError> {
         let (project, provider, settings) = provider_of(token, table).ok_or_else(ApiError::token_invalid)?;
-        let claims = self.providers.verify(token, project, settings, now).await?.into();
+        let mut verifying = pin!(self.providers.verify(token, project, settings, now));
+        let claims = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
+            Poll::Ready(claims) => claims?.into(),
+            Poll::Pending => {
+                let busy = ApiError::new(ErrorReason::ProviderUnavailable, "too many calls wait for public keys");
+                let _waiting = self.waiting.try_acquire().map_err(|_| busy.with("issuer", &settings.issuer))?;
+                verifying.await?.into()
+            }
+        };
         let (provider, settings) = (provider.to_owned(), settings.clone());
         Ok(Identity { claims, credential: Credential::ProviderToken { provider, settings, id: TokenId::of(token) } })
     }

@@ -39,6 +39,8 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
         Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
             derived_key(&ctx.root(), kid, &project)
         }
+        // Revoking this operator key could not end a token that another key has signed.
+        Credential::ApiKey { .. } => return Err(ApiError::scope_missing("an API key of this project")),
         _ => signing_key_for_operator(ctx.table, ctx.cluster_token, &project)?,
     };
     let token = conclave_auth::mint(&key, &spec, ctx.now);

@@ -33,7 +33,8 @@ pub struct SigningKey {
 
 impl SigningKey {
     pub fn new(id: &'static str) -> SigningKey {
-        SigningKey { id, key: EncodingKey::from_ec_der(&rcgen::KeyPair::generate().unwrap().serialize_der()) }
+        let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        SigningKey { id, key: EncodingKey::from_ec_der(&pair.serialize_der()) }
     }
 
     pub fn public(&self) -> Value {
