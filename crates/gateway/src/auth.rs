@@ -26,13 +26,14 @@ pub struct Authority {
     meta: MetaClient,
     verifier: Verifier,
     revocations: Arc<Revocations>,
+    gone_room_keys: room_keys::GoneRoomKeys,
 }
 
 impl Authority {
     pub fn new(core: Arc<Core>, meta: MetaClient, table: TableWatch) -> Self {
         let verifier = Verifier::new(meta.cluster_token().clone(), core.options.token_audience.clone());
         let revocations = Arc::new(Revocations { table, room_keys: Default::default() });
-        Authority { core, meta, verifier, revocations }
+        Authority { core, meta, verifier, revocations, gone_room_keys: Default::default() }
     }
 
     /// Returns the client that commits changes of the cluster table.
@@ -69,8 +70,8 @@ impl Authority {
         let identity = match self.verifier.verify(credential, &table, self.core.clock.wall()).await? {
             Verified::Caller(identity) => identity,
             Verified::RoomKey(id) => {
-                let grants = Box::pin(room_keys::look_up(self, &table, &[id])).await?;
-                let identity = Identity::of_room_key(id, grants.first().ok_or_else(ApiError::no_leader)?)?;
+                let grant = Box::pin(self.gone_room_keys.look_up(self, &table, id)).await?;
+                let identity = Identity::of_room_key(id, &grant)?;
                 identity.check(&table, self.core.clock.wall())?;
                 Arc::new(identity)
             }

@@ -41,6 +41,8 @@ type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> +
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
+/// Time after which a call that still waits for its request starts to watch its credential. Most calls are spared that.
+const LATE_BODY: Duration = Duration::from_millis(100);
 /// Retry delay suggested to a caller that was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
@@ -154,10 +156,14 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
 
 async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
     // The credential was verified when the headers arrived, and a client can hold the body back for any time.
+    let end_of_access = async {
+        tokio::time::sleep(LATE_BODY).await;
+        call.caller.wait_for_end_of_access().await
+    };
     let request = tokio::select! {
         biased;
         request = collect(body) => request?,
-        error = call.caller.wait_for_end_of_access() => return Err(error.into()),
+        error = end_of_access => return Err(error.into()),
     };
     match method.kind {
         Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use conclave_types::{Clock, Timestamp};
+use conclave_cluster::{ClusterTable, Secret, TableRevision};
+use conclave_types::{Clock, ClusterUuid, FeatureLevel, ReplicaId, Timestamp};
 use parking_lot::Mutex;
 
 /// A clock that only advances manually.
@@ -22,5 +23,23 @@ impl Clock for ManualClock {
 
     fn monotonic(&self) -> Duration {
         *self.0.lock()
+    }
+}
+
+/// Returns a cluster table without hosts and keys, with which every token is invalid.
+pub fn empty_table() -> ClusterTable {
+    ClusterTable {
+        cluster: ClusterUuid([1; 16]),
+        revision: TableRevision(1),
+        replication: 1,
+        secret: Secret::new([2; 32]),
+        feature_level: FeatureLevel::FIRST,
+        next_replica: ReplicaId(1),
+        nodes: Default::default(),
+        meta_replicas: Vec::new(),
+        shards: Vec::new(),
+        projects: Default::default(),
+        token_keys: Default::default(),
+        access: Default::default(),
     }
 }

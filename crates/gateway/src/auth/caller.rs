@@ -9,6 +9,8 @@ use conclave_auth::{CLAIMS_HEADER, Claims};
 use conclave_cluster::TableWatch;
 use conclave_proto::status::ApiError;
 use conclave_types::{Clock, ProjectId};
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -78,11 +80,16 @@ impl Caller {
     /// Waits until the caller's credential has expired or is revoked, and returns the error for the caller. After a
     /// [renewal](Self::prolong), only the newer credential counts.
     pub async fn wait_for_end_of_access(&self) -> ApiError {
-        tokio::select! {
-            biased;
-            () = self.wait_for_expiry() => ApiError::token_expired(),
-            error = self.wait_for_revocation() => error,
-        }
+        let end = async {
+            tokio::select! {
+                biased;
+                () = self.wait_for_expiry() => ApiError::token_expired(),
+                error = self.wait_for_revocation() => error,
+            }
+        };
+        // A stream polls this future with each of its messages. `FuturesUnordered` passes a poll on only if `end`
+        // itself was woken, which spares the locks that all streams of the gateway share.
+        FuturesUnordered::from_iter([end]).select_next_some().await
     }
 
     /// Reads the wall clock once and then uses timers, so that a jump of the wall clock does not close open streams.

@@ -28,6 +28,8 @@ use crate::frames::framed;
 use crate::unary::Call;
 
 const LOOK_UP_PATH: &str = "/conclave.internal.v1.RoomKeyLookupService/LookUpRoomKeys";
+/// Maximum number of revoked keys that a gateway remembers; about 3 MiB.
+const MAX_GONE_KEYS: usize = 65_536;
 /// Time between two checks. Half of the two seconds within which a revocation must end streams.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -92,8 +94,36 @@ impl RoomKeysInUse {
     }
 }
 
+/// Room keys that their room no longer has. Key numbers are never reused, so this knowledge stays true. A revoked key
+/// keeps its valid signature, and would otherwise let its holder load a host with lookups.
+#[derive(Default)]
+pub(super) struct GoneRoomKeys(Mutex<BTreeSet<RoomKeyId>>);
+
+impl GoneRoomKeys {
+    /// Returns what a key allows, and asks the key's room unless the key is known to be gone.
+    pub async fn look_up(
+        &self,
+        authority: &Authority,
+        table: &ClusterTable,
+        id: RoomKeyId,
+    ) -> Result<RoomKeyGrant, ApiError> {
+        if self.0.lock().contains(&id) {
+            return Ok(RoomKeyGrant::default());
+        }
+        let grant = look_up(authority, table, &[id]).await?.pop().ok_or_else(ApiError::no_leader)?;
+        if !grant.found {
+            let mut gone = self.0.lock();
+            if gone.len() >= MAX_GONE_KEYS {
+                gone.clear();
+            }
+            gone.insert(id);
+        }
+        Ok(grant)
+    }
+}
+
 /// Reads keys of one shard from its leader, and returns them in the same order.
-pub(super) async fn look_up(
+async fn look_up(
     authority: &Authority,
     table: &ClusterTable,
     ids: &[RoomKeyId],

@@ -233,7 +233,7 @@ pub mod tests {
     /// Returns the context of a gateway that has no keys and no hosts.
     pub fn ctx() -> SocketContext {
         let clock = Arc::new(ManualClock::default());
-        let (_, table) = watch::channel(None);
+        let (_, table) = watch::channel(Some(Arc::new(crate::testing::empty_table())));
         let core = Core::new(GatewayOptions::default(), clock);
         let meta = conclave_cluster::MetaClient::new("the token of no cluster".parse().unwrap());
         let authority = Arc::new(Authority::new(core.clone(), meta, table));
