@@ -27,7 +27,7 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(not_created)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(not_created)?;
         Ok(Authority { issuer: CertifiedIssuer::self_signed(params, key).map_err(not_created)? })
     }
 
@@ -48,7 +48,7 @@ impl Authority {
     }
 
     fn sign(&self, params: CertificateParams) -> Result<Issued, TlsError> {
-        let key = KeyPair::generate().map_err(not_created)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(not_created)?;
         let certificate = params.signed_by(&key, &self.issuer).map_err(not_created)?;
         Ok(Issued { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
     }
