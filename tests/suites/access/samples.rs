@@ -189,6 +189,7 @@ async fn secrets(client: &Client, room: &str) -> Result<Vec<Sample>> {
 
 async fn room_keys(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let create = request!(CreateRoomKeyRequest { parent: room, participant: "guest", invite: Invite::default() });
+    let create = CreateRoomKeyRequest { scopes: vec!["rooms.read".into()], ..create };
     let invite = client.create_room_key(create.clone()).await?;
     Ok(vec![
         sample(create),

@@ -38,14 +38,17 @@ fn every_host_and_gateway_flag_sets_an_option() {
     };
     let line = "conclave host --cluster-token=a --cluster-token-file=a --initial-hosts=a --shards=a --project=a \
                 --heartbeat-ms=a --election-min-ms=a --election-max-ms=a --version-interval-s=a --listen=a --advertise=a \
-                --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a";
+                --data=a --join=a --zone=a --insecure --log=a --log-format=a --compact-after-entries=a --keep-log-entries=a \
+                --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a";
     let Command::Host(host) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command else {
         panic!("another command")
     };
     assert_eq!(host.given().len(), flags("host"));
 
     let line = "conclave gateway --cluster-token=a --cluster-token-file=a --listen=a --hosts=a --insecure=false \
-                --reflection --page --metrics --token-audience=a --log=a --log-format=a";
+                --reflection --page --metrics --token-audience=a --log=a --log-format=a \
+                --node-tls-cert=a --node-tls-key=a --node-tls-ca=a --node-tls-mode=a --probe-listen=a \
+                --tls-cert=a --tls-key=a --tls-client-ca=a --tls-accept-plain";
     let Command::Gateway(gateway) = parse(&line.split_whitespace().collect::<Vec<_>>().join(" ")).unwrap().command
     else {
         panic!("another command")
