@@ -20,11 +20,13 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
 
 # Besides glibc the binary needs only libstdc++, which this image includes because apt depends on it.
 FROM debian:${DEBIAN}-slim
+# The slim image has no root certificates. Conclave needs them to verify gateways and identity providers.
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates \
+    && rm -rf /var/lib/apt/lists/*
 # A new volume mounted at /data inherits this directory's owner.
 RUN install --directory --owner=65532 --group=65532 --mode=0750 /data
 COPY --from=build /conclave /usr/local/bin/conclave
-# The slim image has no root certificates. Conclave needs them to verify gateways and identity providers.
-COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 ARG VERSION=0.1.0
 LABEL org.opencontainers.image.title="Conclave" \
       org.opencontainers.image.description="A self-hosted cluster of rooms" \
