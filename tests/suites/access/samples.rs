@@ -114,11 +114,13 @@ async fn queues(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let ready_item = client.send_items(send.clone()).await?.first_item + 1;
     let received = client.receive_items(request!(ReceiveItemsRequest { parent: queue })).await?;
     let delivery = received.deliveries.first().and_then(|delivery| delivery.id).context("no delivery")?;
+    let empty = &format!("{room}/queues/empty");
+    client.create_queue(request!(CreateQueueRequest { name: empty })).await?;
     let settings = QueueSettings { max_attempts: Some(9), ..Default::default() };
     Ok(vec![
         sample(request!(CreateQueueRequest { name: other })),
         sample(request!(UpdateQueueRequest { name: queue, settings: settings })),
-        sample(request!(DeleteQueueRequest { name: queue })),
+        sample(request!(DeleteQueueRequest { name: empty })),
         sample(send),
         sample(request!(ReceiveItemsRequest { parent: queue })),
         sample(request!(ConsumeItemsRequest { parent: queue })),
