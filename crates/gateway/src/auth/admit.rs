@@ -25,7 +25,7 @@ pub fn bearer(headers: &HeaderMap) -> Result<&str, ApiError> {
     }
 }
 
-/// Tower service that rejects unauthenticated requests and adds the [`Caller`] to the extensions of the others.
+/// Tower service that rejects unauthenticated requests and adds the `Caller` to the extensions of the others.
 #[derive(Clone)]
 pub struct Admit<S> {
     authority: Arc<Authority>,
