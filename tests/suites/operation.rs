@@ -143,8 +143,9 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         symlink(std::path::absolute(binary()?)?, bin.path().join("conclave"))?;
         let path = format!("{}:{}", bin.path().display(), std::env::var("PATH")?);
         let typed = |command: &str| {
-            let mut shell = Command::new("sh");
-            shell.args(["-c", &format!("{export}\n{command}")]).env("PATH", &path);
+            // A test run that a script started in the background ignores SIGINT, and its children inherit that.
+            let mut shell = Command::new("env");
+            shell.args(["--default-signal=INT", "sh", "-c", &format!("{export}\n{command}")]).env("PATH", &path);
             shell
         };
         let mut watching = Terminal::open(typed(watch))?;
