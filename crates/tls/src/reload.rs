@@ -63,6 +63,8 @@ impl Watcher {
     #[expect(clippy::disallowed_methods, reason = "reading files blocks, and the simulation uses no TLS")]
     fn run(mut self, target: &Weak<Reloading>) {
         loop {
+            // Poll instead of waiting for file notifications. Those do not arrive on network file systems, and a watch
+            // on a file is lost when Kubernetes swaps the symbolic link that leads to the file.
             thread::sleep(READ_INTERVAL);
             let Some(target) = target.upgrade() else { return };
             match self.check() {
