@@ -1,0 +1,165 @@
+//! Lists the tools of `tools.json` and checks the arguments of calls against their input schemas.
+
+mod argument;
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use self::argument::Argument;
+use crate::error::{Code, Error};
+
+/// Start of every tool's name.
+const PREFIX: &str = "meshcode_";
+/// Most characters of an unknown argument's name that an error repeats.
+const MAX_REPEATED_CHARS: usize = 64;
+
+static CATALOG: LazyLock<Catalog> =
+    LazyLock::new(|| Catalog::parse(include_str!("tools.json")).expect("tools.json is built in, and a test parses it"));
+
+/// Returns the array of tools that `tools/list` shows to a guest or to an owner.
+pub(crate) fn list(guest: bool) -> &'static Value {
+    if guest { &CATALOG.guest_list } else { &CATALOG.owner_list }
+}
+
+/// Finds a tool by its full name. The tools for owners do not exist for a guest.
+pub(crate) fn find(name: &str, guest: bool) -> Option<&'static Entry> {
+    CATALOG.entries.iter().find(|entry| entry.name == name && (entry.guest || !guest))
+}
+
+/// Checks arguments for the tool whose name without `meshcode_` is given.
+pub(crate) fn check_arguments(short_name: &str, arguments: Value) -> Result<Map<String, Value>, Error> {
+    let entry = CATALOG.entries.iter().find(|entry| entry.short_name() == short_name);
+    entry.ok_or_else(|| Error::new(Code::NotFound, format!("there is no tool {short_name}")))?.check(arguments)
+}
+
+/// One tool.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Entry {
+    name: &'static str,
+    /// True if guests may call the tool.
+    guest: bool,
+    input_schema: InputSchema,
+}
+
+#[derive(Deserialize)]
+struct InputSchema {
+    properties: BTreeMap<String, Argument>,
+    required: Vec<String>,
+}
+
+impl Entry {
+    /// Returns the tool's name without `meshcode_`.
+    pub(crate) fn short_name(&self) -> &'static str {
+        self.name.strip_prefix(PREFIX).unwrap_or(self.name)
+    }
+
+    /// Checks the arguments of a call, and returns them without nulls and with every integer as an `i64`.
+    pub(crate) fn check(&self, arguments: Value) -> Result<Map<String, Value>, Error> {
+        let given = match arguments {
+            Value::Object(given) => given,
+            Value::Null => Map::new(),
+            _ => return Err(Error::invalid("arguments", format!("must be a JSON object; {}", self.usage()))),
+        };
+        let mut checked = Map::new();
+        for (name, value) in given {
+            let Some(argument) = self.input_schema.properties.get(&name) else {
+                let name: String = name.chars().take(MAX_REPEATED_CHARS).collect();
+                return Err(Error::invalid(&name, format!("is not a known argument; {}", self.usage())));
+            };
+            if !value.is_null() {
+                let value = argument.check(value).map_err(|problem| Error::invalid(&name, problem))?;
+                checked.insert(name, value);
+            }
+        }
+        match self.input_schema.required.iter().find(|name| !checked.contains_key(*name)) {
+            Some(name) => Err(Error::invalid(name, format!("is missing; {}", self.usage()))),
+            None => Ok(checked),
+        }
+    }
+
+    /// Names the arguments that the tool accepts.
+    fn usage(&self) -> String {
+        let InputSchema { properties, required } = &self.input_schema;
+        let optional = properties.keys().filter(|name| !required.contains(name)).cloned();
+        let names: Vec<String> = required.iter().map(|name| format!("{name} (required)")).chain(optional).collect();
+        format!("{} takes {}", self.name, if names.is_empty() { "no arguments".to_owned() } else { names.join(", ") })
+    }
+}
+
+struct Catalog {
+    entries: Vec<Entry>,
+    owner_list: Value,
+    guest_list: Value,
+}
+
+impl Catalog {
+    fn parse(text: &'static str) -> serde_json::Result<Catalog> {
+        let entries: Vec<Entry> = serde_json::from_str(text)?;
+        let mut tools: Vec<Map<String, Value>> = serde_json::from_str(text)?;
+        for tool in &mut tools {
+            tool.remove("guest");
+        }
+        let guest_list = tools.iter().zip(&entries).filter(|(_, entry)| entry.guest).map(|(tool, _)| tool.clone());
+        let guest_list = guest_list.collect();
+        Ok(Catalog { entries, owner_list: tools.into(), guest_list })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn guest_neither_sees_nor_finds_the_five_tools_for_owners() {
+        assert_eq!(list(false).as_array().unwrap().len(), 20);
+        assert_eq!(list(true).as_array().unwrap().len(), 15);
+        assert!(list(false).as_array().unwrap().iter().all(|tool| tool.get("guest").is_none()));
+        assert_eq!(find("meshcode_link", false).map(Entry::short_name), Some("link"));
+        assert!(find("meshcode_link", true).is_none());
+        assert!(find("wait", false).is_none());
+    }
+
+    #[test]
+    fn nulls_are_dropped_and_whole_numbers_become_integers() {
+        let checked = check_arguments("wait", json!({"after": null, "seconds": 5.0})).unwrap();
+        assert_eq!(Value::Object(checked).to_string(), r#"{"seconds":5}"#);
+        assert!(check_arguments("whoami", Value::Null).unwrap().is_empty());
+    }
+
+    #[test]
+    fn length_limits_count_characters() {
+        assert!(check_arguments("add_task", json!({"title": "é".repeat(200)})).is_ok());
+    }
+
+    #[test]
+    fn wrong_arguments_are_refused_with_field_and_remedy() {
+        for (tool, arguments, field, remedy) in [
+            ("remember", json!({"key": "k"}), "value", "key (required), value (required)"),
+            ("remember", json!({"key": "k", "value": null}), "value", "is missing"),
+            ("remember", json!({"key": "k", "value": 7}), "value", "must be a string"),
+            ("remember", json!({"key": "", "value": "v"}), "key", "must not be empty"),
+            ("recall", json!({"key": "k".repeat(129)}), "key", "at most 128 characters"),
+            ("wait", json!({"timeout": 5}), "timeout", "meshcode_wait takes after, seconds"),
+            ("wait", json!({"seconds": 3601}), "seconds", "at most 3600"),
+            ("wait", json!({"seconds": -1}), "seconds", "at least 0"),
+            ("wait", json!({"seconds": 1.5}), "seconds", "must be an integer"),
+            ("wait", json!({"seconds": "5"}), "seconds", "must be an integer"),
+            ("wait", json!({"after": u64::MAX}), "after", "must be an integer"),
+            ("wait", json!([]), "arguments", "must be a JSON object"),
+            ("whoami", json!({"x": 1}), "x", "takes no arguments"),
+            ("tasks", json!({"mine": "yes"}), "mine", "true or false"),
+            ("tasks", json!({"state": "new"}), "state", "open, claimed, done, failed, all"),
+            ("create_meshwork", json!({"name": "Not A Name"}), "name", "lower case"),
+        ] {
+            let error = check_arguments(tool, arguments).unwrap_err();
+            assert_eq!(error.code, Code::InvalidArguments);
+            assert!(error.message.starts_with(field) && error.message.contains(remedy), "{}", error.message);
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Answers a running call with plain JSON if it is quick, and otherwise with server-sent events.
+
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::BoxFuture;
+use futures::{FutureExt, Stream};
+use http::{Response, StatusCode};
+use serde_json::{Value, json};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
+
+use crate::web::{self, Body};
+
+/// Time after a request's arrival at which the event stream begins. Clients are promised a start within a second.
+const JSON_PATIENCE: Duration = Duration::from_millis(750);
+/// Time between two signs of life, which keep proxies and editors from ending a silent call.
+const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
+/// A comment in an event stream, which clients ignore.
+const COMMENT: &str = ": waiting\n\n";
+
+/// A call that has begun. Dropping it drops the call's future, which cancels a wait.
+pub(super) struct RunningCall {
+    /// Future of the JSON-RPC response.
+    pub response: BoxFuture<'static, Value>,
+    pub progress: Option<Progress>,
+}
+
+/// A client's request for progress notifications.
+pub(super) struct Progress {
+    pub token: Value,
+    /// True if the first notification is sent at once, and false if it is sent after the first period.
+    pub reports_at_once: bool,
+}
+
+impl RunningCall {
+    /// Responds to a client that accepts server-sent events. `arrival` is the time at which its request came.
+    pub(super) async fn respond(mut self, arrival: Instant) -> Response<Body> {
+        if self.progress.is_none()
+            && let Ok(response) = tokio::time::timeout_at(arrival + JSON_PATIENCE, &mut self.response).await
+        {
+            return web::json(StatusCode::OK, &response);
+        }
+        let mut ticks = tokio::time::interval(KEEP_ALIVE_PERIOD);
+        // A burst of missed ticks would report the same progress twice, but progress must rise.
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        web::event_stream(Events { call: Some(self), arrival, ticks, is_first_tick: true })
+    }
+}
+
+/// Stream of signs of life that ends with the call's response.
+struct Events {
+    /// The call, until its response is sent.
+    call: Option<RunningCall>,
+    arrival: Instant,
+    ticks: Interval,
+    is_first_tick: bool,
+}
+
+impl Stream for Events {
+    type Item = Bytes;
+
+    fn poll_next(self: Pin<&mut Self>, ctx: &mut Context<'_>) -> Poll<Option<Bytes>> {
+        let events = self.get_mut();
+        let Some(call) = &mut events.call else { return Poll::Ready(None) };
+        if let Poll::Ready(response) = call.response.poll_unpin(ctx) {
+            events.call = None;
+            return Poll::Ready(Some(event(&response).into()));
+        }
+        ready!(events.ticks.poll_tick(ctx));
+        let is_first_tick = std::mem::take(&mut events.is_first_tick);
+        let Some(progress) = call.progress.as_ref().filter(|progress| progress.reports_at_once || !is_first_tick)
+        else {
+            return Poll::Ready(Some(Bytes::from_static(COMMENT.as_bytes())));
+        };
+        let params = json!({"progressToken": progress.token, "progress": events.arrival.elapsed().as_secs()});
+        let notification = json!({"jsonrpc": "2.0", "method": "notifications/progress", "params": params});
+        Poll::Ready(Some(format!("{COMMENT}{}", event(&notification)).into()))
+    }
+}
+
+/// Formats one JSON-RPC message as an event. Compact JSON has no line breaks, so one `data` line is enough.
+fn event(message: &Value) -> String {
+    format!("event: message\ndata: {message}\n\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use http_body_util::BodyExt;
+
+    use super::*;
+
+    /// Responds to a call that takes this long, and returns the content type and each chunk with its second.
+    async fn chunks(duration_ms: u64, progress: Option<Progress>) -> (String, Vec<(u64, String)>) {
+        let arrival = Instant::now();
+        let response = tokio::time::sleep(Duration::from_millis(duration_ms)).map(|()| json!("done")).boxed();
+        let (head, mut body) = RunningCall { response, progress }.respond(arrival).await.into_parts();
+        let mut chunks = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let text = String::from_utf8(frame.unwrap().into_data().unwrap().to_vec()).unwrap();
+            chunks.push((arrival.elapsed().as_secs(), text));
+        }
+        (head.headers["content-type"].to_str().unwrap().to_owned(), chunks)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn quick_call_is_answered_with_json() {
+        assert_eq!(chunks(500, None).await, ("application/json".to_owned(), vec![(0, r#""done""#.to_owned())]));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slow_call_gets_a_comment_within_a_second_and_every_15_seconds() {
+        let (content_type, chunks) = chunks(20_000, None).await;
+        assert_eq!(content_type, "text/event-stream");
+        let last = "event: message\ndata: \"done\"\n\n";
+        assert_eq!(chunks, [(0, COMMENT.to_owned()), (15, COMMENT.to_owned()), (20, last.to_owned())]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn progress_reports_the_seconds_waited() {
+        for (reports_at_once, expected) in [(true, &[0, 15, 30][..]), (false, &[15, 30][..])] {
+            let (_, chunks) = chunks(31_000, Some(Progress { token: json!("t"), reports_at_once })).await;
+            let data = chunks.iter().filter_map(|(_, text)| text.split_once("data: "));
+            let messages: Vec<Value> = data.map(|(_, json)| serde_json::from_str(json).unwrap()).collect();
+            let (last, notifications) = messages.split_last().unwrap();
+            assert_eq!(last, "done");
+            assert_eq!(notifications.len(), expected.len());
+            for (notification, seconds) in notifications.iter().zip(expected) {
+                assert_eq!(notification["params"], json!({"progressToken": "t", "progress": seconds}));
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn dropping_the_response_drops_the_call() {
+        let witness = Arc::new(json!(null));
+        let held = witness.clone();
+        let response = std::future::pending::<()>().map(move |()| Value::clone(&held)).boxed();
+        let response = RunningCall { response, progress: None }.respond(Instant::now()).await;
+        assert_eq!(Arc::strong_count(&witness), 2);
+        drop(response);
+        assert_eq!(Arc::strong_count(&witness), 1);
+    }
+}
