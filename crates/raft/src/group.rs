@@ -1,5 +1,6 @@
 //! The operations that a host can call on one replica of a Raft group.
 
+mod call_gate;
 mod errors;
 mod keeper;
 mod shared_barrier;
@@ -20,12 +21,13 @@ use openraft::errors::{
     LinearizableReadError, RaftError,
 };
 use openraft::raft::ClientWriteResponse;
-use openraft::{ChangeMembers, Instant as _, Precondition, RaftMetrics, ReadPolicy};
+use openraft::{ChangeMembers, Instant as _, Precondition, RaftMetrics, RaftState, ReadPolicy};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
+pub(crate) use call_gate::CallGate;
 pub use errors::{
     InitializeGroupError, LeadershipTransferError, LocalWriteError, MembershipError, ProposeError, ReadBarrierError,
 };
@@ -52,6 +54,8 @@ pub(crate) struct Replica {
     pub(crate) group: GroupId,
     pub(crate) id: ReplicaId,
     pub(crate) raft: OpenraftHandle,
+    /// Runs the calls to `raft`, and ends them when the replica shuts down.
+    pub(crate) gate: Arc<CallGate>,
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
     pub(crate) lane: Arc<StateWriteLock>,
@@ -85,9 +89,12 @@ impl Group {
         self.0.id
     }
 
-    /// True if this replica knows a membership for the group.
+    /// True if this replica knows a membership for the group, or has taken part in a term.
     pub async fn is_initialized(&self) -> bool {
-        self.0.raft.is_initialized().await.unwrap_or(false)
+        let is_initialized = |state: &RaftState<Raft>| {
+            state.membership_state.effective().log_id().is_some() || state.vote_ref().leader_id.term > 0
+        };
+        self.0.check_raft_state(is_initialized).await
     }
 
     /// Gives a new group its first members. Every member may call it with the same set.
@@ -97,7 +104,7 @@ impl Group {
         }
         let members: BTreeMap<u64, PeerAddress> =
             members.into_iter().map(|(replica, address)| (replica.0, address)).collect();
-        self.0.raft.initialize(members).await.map_err(|error| match error {
+        self.0.gate.run(self.0.raft.initialize(members)).await.map_err(|error| match error {
             RaftError::APIError(OpenraftInitializeError::NotAllowed(_)) => InitializeGroupError::AlreadyInitialized,
             RaftError::APIError(error) => InitializeGroupError::Members(error.to_string()),
             RaftError::Fatal(_) => InitializeGroupError::Stopped,
@@ -125,7 +132,7 @@ impl Group {
         let (answer, outcome) = oneshot::channel();
         let (payload, appended) = Payload::awaited(payload);
         let write = replica.raft.write(payload).with_leader(LeaderId::from(tenure));
-        write.responder(Answer(answer)).await.map_err(|_| ProposeError::Stopped)?;
+        replica.gate.run(write.responder(Answer(answer)).into_future()).await.map_err(|_| ProposeError::Stopped)?;
         let mut proposed = Proposed { replica, tenure, leading, outcome, _permit: permit };
         tokio::select! {
             biased;
@@ -149,7 +156,7 @@ impl Group {
         // If the leader cannot reach a quorum, openraft fails the read after one leader lease (`election_timeout_max`).
         // Wait at most two leases for openraft's answer.
         let limit = 2 * replica.node.options.election_timeout_max;
-        let read = timeout(limit, replica.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
+        let read = timeout(limit, replica.gate.run(replica.raft.ensure_linearizable(ReadPolicy::ReadIndex))).await;
         match read {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)))) => {
@@ -208,14 +215,14 @@ impl Group {
     /// thousand entries as caught up. If the whole log is shorter than that, even a learner that never answered counts
     /// as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
-        let added = self.0.raft.add_learner(replica.0, address, false).await;
+        let added = self.0.gate.run(self.0.raft.add_learner(replica.0, address, false)).await;
         added.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
     /// Removes learners from the group.
     pub async fn remove_learners(&self, learners: BTreeSet<ReplicaId>) -> Result<(), MembershipError> {
         let learners: BTreeSet<u64> = learners.into_iter().map(|replica| replica.0).collect();
-        let removed = self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false).await;
+        let removed = self.0.gate.run(self.0.raft.change_membership(ChangeMembers::RemoveNodes(learners), false)).await;
         removed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
@@ -225,7 +232,7 @@ impl Group {
         let last_membership_log_id = *self.0.metrics().membership_config.log_id();
         let unchanged = [Precondition::LastMembershipLogId { last_membership_log_id }];
         let voters: BTreeSet<u64> = voters.into_iter().map(|replica| replica.0).collect();
-        let changed = self.0.raft.change_membership_if(voters, false, unchanged).await;
+        let changed = self.0.gate.run(self.0.raft.change_membership_if(voters, false, unchanged)).await;
         changed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
@@ -272,6 +279,7 @@ impl Group {
     pub async fn shutdown(self) {
         let running = self.0.running.lock().take();
         let Some(running) = running else { return };
+        self.0.gate.close();
         self.0.lane.close();
         if self.0.raft.shutdown().await.is_err() {
             tracing::warn!(
@@ -327,6 +335,21 @@ impl Proposed {
 }
 
 impl Replica {
+    /// Evaluates `condition` in openraft's core task, after all earlier calls. Returns false if the replica has stopped.
+    ///
+    /// openraft's `with_raft_state` is not used, because it logs an error if its caller stops waiting.
+    pub(crate) async fn check_raft_state(
+        &self,
+        condition: impl FnOnce(&RaftState<Raft>) -> bool + Send + 'static,
+    ) -> bool {
+        let (answer, holds) = oneshot::channel();
+        let check = move |state: &RaftState<Raft>| {
+            // The send fails harmlessly if the caller has stopped waiting.
+            let _ = answer.send(condition(state));
+        };
+        self.gate.run(self.raft.external_request(check)).await.is_ok() && holds.await.unwrap_or(false)
+    }
+
     /// Returns the leader term in which to propose, or an error if this replica cannot accept proposals.
     fn tenure(
         &self,

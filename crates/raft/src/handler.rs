@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use conclave_proto::internal::v1 as proto;
-use openraft::RaftState;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, FlushPoint};
 use prost::Message;
-use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::group::Replica;
@@ -42,6 +40,9 @@ impl PeerHandler for Handler {
             let Some(replica) = replica else {
                 return Err(PeerError::Refused(format!("replica {} is not here", call.to.0)));
             };
+            if replica.gate.is_closed() {
+                return Err(PeerError::Refused(format!("replica {} is shutting down", call.to.0)));
+            }
             match call.kind {
                 kind::APPEND => replica.answer_append(call.body).await,
                 kind::VOTE => replica.answer_vote(call.body).await,
@@ -84,7 +85,7 @@ impl Replica {
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
             self.wait_while_store_is_overloaded(self.node.options.append_timeout).await?;
-            self.raft.append_entries(request).await.map_err(stopped)?
+            self.gate.run(self.raft.append_entries(request)).await.map_err(stopped)?
         };
         // Record contact with the leader only if the sender's vote is current. A sender with an outdated vote is not
         // the leader, and must not delay this replica's next election.
@@ -105,7 +106,7 @@ impl Replica {
         request: AppendEntriesRequest<Raft>,
     ) -> Result<AppendEntriesResponse<Raft>, PeerError> {
         let named = FlushPoint::new(request.vote, request.prev_log_id);
-        let mut answer = pin!(self.raft.append_entries(request));
+        let mut answer = pin!(self.gate.run(self.raft.append_entries(request)));
         if let Ok(answer) = timeout(HEARTBEAT_SYNC_WAIT, &mut answer).await {
             return answer.map_err(stopped);
         }
@@ -121,13 +122,8 @@ impl Replica {
     async fn wait_until_log_is_synced_under_same_leader(&self, named: FlushPoint<Raft>) {
         let vote = named.vote;
         // Ask openraft's core task whether this replica's vote equals the heartbeat's vote. The core task handles
-        // requests in order, so it has processed the heartbeat before it runs this check. The send fails harmlessly if
-        // the heartbeat was already answered, which drops the receiver.
-        let (found, follows) = oneshot::channel();
-        let look = move |state: &RaftState<Raft>| {
-            let _ = found.send(*state.vote_ref() == vote);
-        };
-        let follows = self.raft.external_request(look).await.is_ok() && follows.await.unwrap_or(false);
+        // requests in order, so it has processed the heartbeat before it runs this check.
+        let follows = self.check_raft_state(move |state| *state.vote_ref() == vote).await;
         // Compare the vote as well as the log id. Entries that were synced under a later leader may differ from the
         // entries of the leader that sent the heartbeat.
         let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
@@ -153,19 +149,19 @@ impl Replica {
 
     async fn answer_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request = wire::vote_request_from_wire(decode(body)?)?;
-        let response = self.raft.vote(request).await.map_err(stopped)?;
+        let response = self.gate.run(self.raft.vote(request)).await.map_err(stopped)?;
         Ok(encode(wire::vote_response_to_wire(&response)))
     }
 
     async fn answer_pre_vote(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request = wire::vote_request_from_wire(decode(body)?)?;
-        let response = self.raft.pre_vote(request).await.map_err(stopped)?;
+        let response = self.gate.run(self.raft.pre_vote(request)).await.map_err(stopped)?;
         Ok(encode(wire::vote_response_to_wire(&response)))
     }
 
     async fn answer_leadership_transfer(&self, body: Bytes) -> Result<Bytes, PeerError> {
         let request = wire::leadership_transfer_request_from_wire(decode(body)?)?;
-        let response = self.raft.handle_transfer_leader(request).await.map_err(stopped)?;
+        let response = self.gate.run(self.raft.handle_transfer_leader(request)).await.map_err(stopped)?;
         Ok(encode(wire::transfer_response_to_wire(&response)))
     }
 
@@ -194,7 +190,7 @@ impl Replica {
                 Ok(snapshot_response(Outcome::Restart(proto::RaftSnapshotRestart { reason: reason.into() })))
             }
             SnapshotPartOutcome::Complete(meta, snapshot) => {
-                let installed = self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
+                let installed = self.gate.run(self.raft.install_full_snapshot(vote, Snapshot { meta, snapshot })).await;
                 let vote = installed.map_err(stopped)?.vote;
                 Ok(snapshot_response(Outcome::Finished(wire::vote_to_wire(&vote))))
             }

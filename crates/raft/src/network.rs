@@ -28,6 +28,7 @@ use openraft::raft::{
 use prost::Message;
 
 use crate::commit_notice;
+use crate::group::CallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
 use crate::snapshot::SnapshotState;
@@ -40,6 +41,7 @@ use crate::{Lane, PeerAddress, PeerCall, PeerError};
 pub(crate) struct Peers {
     pub(crate) node: Arc<Shared>,
     pub(crate) log: Arc<GroupLog>,
+    pub(crate) gate: Arc<CallGate>,
     pub(crate) replica: ReplicaId,
 }
 
@@ -47,6 +49,7 @@ pub(crate) struct Peers {
 pub(crate) struct Peer {
     node: Arc<Shared>,
     log: Arc<GroupLog>,
+    gate: Arc<CallGate>,
     from: ReplicaId,
     to: ReplicaId,
     address: PeerAddress,
@@ -65,6 +68,7 @@ impl Peers {
         Peer {
             node: self.node.clone(),
             log: self.log.clone(),
+            gate: self.gate.clone(),
             from: self.replica,
             to: ReplicaId(target),
             address: address.clone(),
@@ -127,6 +131,10 @@ impl Peer {
             Ok(answer) => answer.map_err(CallError::Peer)?,
             Err(_) => return Err(CallError::Peer(PeerError::Timeout(deadline))),
         };
+        // openraft logs an error if it gets the answer to a heartbeat after its core task has stopped.
+        if matches!(self.appends, Appends::Heartbeats) && self.gate.is_closed() {
+            return Err(CallError::Peer(PeerError::Refused("this replica is shutting down".into())));
+        }
         Ok(A::decode(answer).map_err(WireError::from)?)
     }
 

@@ -10,4 +10,5 @@ mod leadership;
 mod local_writes;
 mod membership;
 mod proposals;
+mod shutdown;
 mod snapshots;

@@ -1,0 +1,77 @@
+//! Ends a replica's calls to openraft before openraft's core task is stopped.
+//!
+//! openraft logs an error for each call that finds the core task stopped, even after an orderly shutdown. The call's
+//! own future writes that log line, so the line is avoided if the future is never polled again.
+//!
+//! The methods of openraft's `trigger()` log nothing, and need no gate.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
+use openraft::errors::Fatal;
+use parking_lot::RwLock;
+use tokio::sync::Notify;
+
+use crate::types::Raft;
+
+#[derive(Default)]
+pub(crate) struct CallGate {
+    /// Locked for reading during each poll of a call, so that no poll is still running when `close` returns.
+    is_closed: RwLock<bool>,
+    closed: Notify,
+}
+
+impl CallGate {
+    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as the gate is closed. A call that fails this way may
+    /// still have had its effect.
+    ///
+    /// `call` must not block and must not use this gate itself, because it is polled under the gate's lock.
+    pub async fn run<T, E: From<Fatal<Raft>>>(&self, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+        let mut call = pin!(call);
+        // Create this future before reading the flag, so that no wakeup is missed.
+        let mut closed = pin!(self.closed.notified());
+        poll_fn(|context| {
+            let is_closed = self.is_closed.read();
+            if *is_closed {
+                return Poll::Ready(Err(Fatal::Stopped.into()));
+            }
+            let polled = call.as_mut().poll(context);
+            if polled.is_pending() {
+                // Only registers the waker. `close` cannot notify while the flag is locked for reading.
+                let _ = closed.as_mut().poll(context);
+            }
+            polled
+        })
+        .await
+    }
+
+    pub fn is_closed(&self) -> bool {
+        *self.is_closed.read()
+    }
+
+    /// Fails all present and future calls. Does not wait for the tasks of these calls to run.
+    pub fn close(&self) {
+        *self.is_closed.write() = true;
+        self.closed.notify_waiters();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn closing_wakes_and_fails_a_call_that_never_ends() {
+        let gate = std::sync::Arc::new(CallGate::default());
+        let shared = gate.clone();
+        let call = tokio::spawn(async move { shared.run(pending::<Result<(), Fatal<Raft>>>()).await });
+        tokio::task::yield_now().await;
+        gate.close();
+        let ended = tokio::time::timeout(Duration::from_secs(1), call).await;
+        assert_eq!(ended.expect("the call was woken").unwrap(), Err(Fatal::Stopped));
+    }
+}
