@@ -31,7 +31,7 @@ pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 #[derive(Debug, Clone)]
 pub struct Client {
     channel: Channel,
-    authorization: MetadataValue<Ascii>,
+    authorization: Option<MetadataValue<Ascii>>,
     gives_request_ids: bool,
 }
 
@@ -45,32 +45,27 @@ impl Client {
     /// Like [`Client::connect`], but uses `network` instead of the operating system's network. The network of a
     /// [`ClientTls`] uses TLS for every address.
     pub async fn connect_over(network: &Network, address: &str, token: &str) -> Result<Client, ClientError> {
-        let invalid = |what: &str| ClientError::new(Code::InvalidArgument, None, what);
-        let scheme = if matches!(network, Network::Tls(_)) { "https" } else { "http" };
-        let url = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
-        let mut authorization: MetadataValue<Ascii> =
-            format!("Bearer {token}").parse().map_err(|_| invalid("the token must be printable ASCII"))?;
-        authorization.set_sensitive(true);
-        let endpoint = Endpoint::from_shared(url)
-            .map_err(|_| invalid("the address must be host:port or a URL"))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .tcp_nodelay(true)
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_frame_size(HTTP2_FRAME_BYTES)
-            .http2_keep_alive_interval(PING_INTERVAL)
-            .keep_alive_timeout(PING_TIMEOUT)
-            .keep_alive_while_idle(true);
-        let network = match network {
-            Network::System if endpoint.uri().scheme() == Some(&http::uri::Scheme::HTTPS) => {
-                ClientTls::from_files(None, None).map_err(|error| invalid(&error.to_string()))?.network()
-            }
-            _ => network.clone(),
-        };
-        let channel = network.connect(&endpoint).await;
+        let authorization = Some(bearer(token)?);
+        let (network, endpoint) = network_and_endpoint(network, address)?;
+        let channel = network.connect(&with_keepalive(endpoint)).await;
         let channel = channel
             .map_err(|error| ClientError::new(Code::Unavailable, None, format!("{address}: {}", chain(&error))))?;
         Ok(Client { channel, authorization, gives_request_ids: false })
+    }
+
+    /// Returns a client that connects on its first call and has no token; see [`Client::with_token`]. Must be called
+    /// inside a tokio runtime.
+    ///
+    /// The client sends no keepalive pings over [`Network::Other`], which is assumed to lead to the same process.
+    pub fn connect_lazy_over(network: &Network, address: &str) -> Result<Client, ClientError> {
+        let (network, endpoint) = network_and_endpoint(network, address)?;
+        let endpoint = if matches!(network, Network::Other(_)) { endpoint } else { with_keepalive(endpoint) };
+        Ok(Client { channel: network.connect_lazy(&endpoint), authorization: None, gives_request_ids: false })
+    }
+
+    /// Returns a client that shares this client's connection and makes its calls with `token`.
+    pub fn with_token(&self, token: &str) -> Result<Client, ClientError> {
+        Ok(Client { authorization: Some(bearer(token)?), ..self.clone() })
     }
 
     /// Returns a client that adds a random `request_id` to each unary write that has none. The id lets the gateway
@@ -94,7 +89,9 @@ impl Client {
 
     pub(crate) fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
-        request.metadata_mut().insert("authorization", self.authorization.clone());
+        if let Some(authorization) = &self.authorization {
+            request.metadata_mut().insert("authorization", authorization.clone());
+        }
         request
     }
 
@@ -145,6 +142,43 @@ macro_rules! stream_methods {
 }
 
 conclave_proto::for_each_stream!(stream_methods);
+
+/// Returns the value of the `authorization` header for `token`.
+fn bearer(token: &str) -> Result<MetadataValue<Ascii>, ClientError> {
+    let mut authorization: MetadataValue<Ascii> =
+        format!("Bearer {token}").parse().map_err(|_| invalid("the token must be printable ASCII"))?;
+    authorization.set_sensitive(true);
+    Ok(authorization)
+}
+
+/// Returns the endpoint for `address`, and the network that reaches it. An `https://` URL turns the operating system's
+/// network into TLS.
+fn network_and_endpoint(network: &Network, address: &str) -> Result<(Network, Endpoint), ClientError> {
+    let scheme = if matches!(network, Network::Tls(_)) { "https" } else { "http" };
+    let url = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
+    let endpoint = Endpoint::from_shared(url)
+        .map_err(|_| invalid("the address must be host:port or a URL"))?
+        .connect_timeout(CONNECT_TIMEOUT)
+        .tcp_nodelay(true)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .max_frame_size(HTTP2_FRAME_BYTES);
+    let network = match network {
+        Network::System if endpoint.uri().scheme() == Some(&http::uri::Scheme::HTTPS) => {
+            ClientTls::from_files(None, None).map_err(|error| invalid(&error.to_string()))?.network()
+        }
+        _ => network.clone(),
+    };
+    Ok((network, endpoint))
+}
+
+fn with_keepalive(endpoint: Endpoint) -> Endpoint {
+    endpoint.http2_keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT).keep_alive_while_idle(true)
+}
+
+fn invalid(message: &str) -> ClientError {
+    ClientError::new(Code::InvalidArgument, None, message)
+}
 
 /// Formats an error and all its causes on one line. The causes are needed because tonic's outermost error only says
 /// "transport error".
