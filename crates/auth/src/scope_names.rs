@@ -11,7 +11,7 @@ pub const SCOPES: &str = "admin, rooms.read, rooms.write, rooms.list, queues.sen
                           queues.receive=QUEUE, queues.list, messaging.broadcast, messaging.send, messaging.read, \
                           messaging.list, sync, sync=PATH, sync.read=PATH, state, state=KEY, state.read=KEY, files, \
                           files=PATH, files.read=PATH, calls.call, calls.call=TOOLKIT, calls.serve, secrets, \
-                          secrets=NAME, secrets.read=NAME, keys";
+                          secrets=NAME, secrets.read=NAME, keys, mesh";
 /// Maximum number of scopes in one request field.
 pub const MAX_SCOPES: usize = 64;
 /// Maximum total length of the scopes in one request field.
@@ -95,7 +95,7 @@ impl Rights {
         Some(())
     }
 
-    fn flags(&mut self) -> [(&'static str, &mut bool); 11] {
+    fn flags(&mut self) -> [(&'static str, &mut bool); 12] {
         [
             ("admin", &mut self.admin),
             ("rooms.read", &mut self.rooms.read),
@@ -108,6 +108,7 @@ impl Rights {
             ("messaging.list", &mut self.messaging.list),
             ("calls.serve", &mut self.calls.serve),
             ("keys", &mut self.keys),
+            ("mesh", &mut self.mesh),
         ]
     }
 

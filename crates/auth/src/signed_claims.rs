@@ -69,7 +69,8 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
-    let Rights { admin, rooms, queues, messaging, sync, state, files, calls, secrets, keys } = &claims.rights;
+    // Only gateways check the scope `mesh`, so hosts do not receive it.
+    let Rights { admin, rooms, queues, messaging, sync, state, files, calls, secrets, keys, mesh: _ } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
         participant: claims.participant.to_string(),
@@ -156,6 +157,7 @@ fn from_wire(message: wire::Claims) -> Option<Claims> {
             calls: CallRights { call: path_rights_from_wire(rights.calls_call), serve: rights.calls_serve },
             secrets: path_rights_from_wire(rights.secrets),
             keys: rights.keys,
+            mesh: false,
         },
         expires: Timestamp(message.expires_ms),
     })

@@ -1,4 +1,4 @@
-//! Converts the sections of a token's `api` grant that version 0.1.0 ignored: files, calls, secrets and keys.
+//! Converts the sections of a token's `api` grant that version 0.1.0 ignored: files, calls, secrets, keys and mesh.
 //!
 //! Tokens with any content in these sections were valid then, and must stay valid. A section that cannot be read
 //! therefore grants nothing, and does not make the token invalid.
@@ -20,6 +20,8 @@ pub(super) struct LaterSections {
     secrets: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     keys: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    mesh: Option<Value>,
     /// MeshAgent's name for `files`. Its paths are prefixes even without `*`.
     #[serde(skip_serializing, default)]
     storage: Option<Value>,
@@ -76,7 +78,15 @@ impl LaterSections {
             listed if listed == all_listed() => PathRights::All,
             listed => listed,
         };
-        Rights { files, calls, secrets, keys: self.keys == Some(json!({})), ..Rights::default() }
+        let is_granted = |section: &Option<Value>| *section == Some(json!({}));
+        Rights {
+            files,
+            calls,
+            secrets,
+            keys: is_granted(&self.keys),
+            mesh: is_granted(&self.mesh),
+            ..Rights::default()
+        }
     }
 
     pub(super) fn of(rights: &Rights) -> LaterSections {
@@ -91,6 +101,7 @@ impl LaterSections {
             calls: (rights.calls != CallRights::default()).then(|| json!(calls)),
             secrets: paths(&if rights.secrets == PathRights::All { all_listed() } else { rights.secrets.clone() }),
             keys: rights.keys.then(|| json!({})),
+            mesh: rights.mesh.then(|| json!({})),
             storage: None,
             agents: None,
         }
@@ -155,7 +166,7 @@ mod tests {
 
     #[test]
     fn unreadable_sections_grant_nothing_and_leave_the_token_valid() {
-        for section in ["files", "calls", "secrets", "keys", "storage"] {
+        for section in ["files", "calls", "secrets", "keys", "mesh", "storage"] {
             for content in
                 [json!([]), json!(true), json!(null), json!({"path": []}), json!({"request_oauth_token": []})]
             {
