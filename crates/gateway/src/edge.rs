@@ -18,7 +18,6 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic_web::GrpcWebLayer;
-use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceBuilder, ServiceExt, service_fn};
 use tower_http::cors::{AllowHeaders, Any, CorsLayer};
 use tracing::Instrument;
@@ -28,13 +27,13 @@ use crate::core::Core;
 use crate::frames::framed;
 use crate::inflate::{Messages, inflate};
 use crate::list_rooms::list_rooms;
+use crate::mounts::{HttpService, Mounts};
 use crate::reply::Reply;
 use crate::session;
 use crate::stream;
 use crate::unary::{Call, collect};
 use crate::{projects, websocket, wire};
 
-type Calls = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// Prefix of the gRPC-Web content types.
@@ -48,6 +47,7 @@ const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
 /// The gateway's HTTP service. It serves:
 /// - `conclave.v1` over gRPC and gRPC-Web, with load shedding and authentication;
+/// - mounted services, which have their own limits and authentication;
 /// - editors over WebSockets, which have their own limits;
 /// - the web page;
 /// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
@@ -55,14 +55,15 @@ const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 pub struct Edge {
     core: Arc<Core>,
     authority: Arc<Authority>,
-    guarded: Calls,
+    guarded: HttpService,
     /// The same service as `guarded` (calls with load shedding and authentication), wrapped for gRPC-Web.
-    web: Calls,
+    web: HttpService,
+    mounts: Arc<Mounts>,
     beside: Routes,
 }
 
 impl Edge {
-    pub fn new(core: Arc<Core>, authority: Arc<Authority>, beside: Routes) -> Self {
+    pub fn new(core: Arc<Core>, authority: Arc<Authority>, mounts: Mounts, beside: Routes) -> Self {
         let max_calls = core.options.max_calls;
         let (called, admitting) = ((core.clone(), authority.clone()), authority.clone());
         let calls = service_fn(move |request| {
@@ -81,7 +82,7 @@ impl Edge {
             // token.
             .layer_fn(move |inner| Admit::new(admitting.clone(), inner))
             .service(calls);
-        let guarded = Calls::new(service_fn(move |request: Request<Body>| {
+        let guarded = HttpService::new(service_fn(move |request: Request<Body>| {
             let guarded = guarded.clone();
             async move {
                 Ok(match guarded.oneshot(request).await {
@@ -90,8 +91,8 @@ impl Edge {
                 })
             }
         }));
-        let web = Calls::new(with_grpc_web_and_cors(guarded.clone()));
-        Edge { core, authority, guarded, web, beside }
+        let web = HttpService::new(with_grpc_web_and_cors(guarded.clone()));
+        Edge { core, authority, guarded, web, mounts: Arc::new(mounts), beside }
     }
 }
 
@@ -109,6 +110,8 @@ impl Service<Request<Body>> for Edge {
         if request.uri().path().starts_with("/conclave.v1.") {
             let calls = if is_native_grpc_request(&request) { &self.guarded } else { &self.web };
             Box::pin(calls.clone().oneshot(request))
+        } else if let Some(mounted) = self.mounts.find(request.uri().path()) {
+            Box::pin(mounted.clone().oneshot(request))
         } else if websocket::is_editor_endpoint(request.uri().path()) {
             let answer = websocket::accept(&self.core, &self.authority, request);
             Box::pin(ready(Ok(answer)))
@@ -194,7 +197,7 @@ fn is_native_grpc_request(request: &Request<Body>) -> bool {
 /// Wraps the service for gRPC-Web. Any origin is allowed, because callers authenticate with a token and never with a
 /// cookie.
 fn with_grpc_web_and_cors(
-    calls: Calls,
+    calls: HttpService,
 ) -> impl Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send> + Clone + Send + Sync {
     let cors = CorsLayer::new()
         .allow_origin(Any)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use conclave_cluster::{LeaderHints, MetaClient, TableWatch};
-use conclave_network::Incoming;
+use conclave_network::{Incoming, Network};
 use conclave_telemetry::Source;
 use conclave_types::Clock;
 use futures::future::join;
@@ -18,6 +18,8 @@ use crate::GatewayOptions;
 use crate::auth::Authority;
 use crate::core::Core;
 use crate::edge::Edge;
+use crate::in_process::InProcessListener;
+use crate::mounts::{HttpService, Mounts};
 use crate::routing::{LeaderHint, ShardMap};
 use crate::server;
 
@@ -35,6 +37,8 @@ pub struct Gateway {
     authority: Arc<Authority>,
     table: TableWatch,
     leaders: watch::Receiver<Arc<LeaderHints>>,
+    mounts: Mounts,
+    in_process: InProcessListener,
 }
 
 impl Gateway {
@@ -49,7 +53,25 @@ impl Gateway {
     ) -> Self {
         let core = Core::new(options, clock);
         let authority = Arc::new(Authority::new(core.clone(), meta, table.clone()));
-        Gateway { core, authority, table, leaders }
+        Gateway { core, authority, table, leaders, mounts: Mounts::default(), in_process: InProcessListener::new() }
+    }
+
+    /// Passes requests for the path `prefix`, and for all paths below it, to `service`. `prefix` starts with a slash and
+    /// does not end with one. The service sees the whole path. If several prefixes match, the first one mounted wins.
+    ///
+    /// The gateway neither authenticates nor limits these requests. If a client disconnects, the gateway drops the
+    /// service's future or response body. When the gateway stops, the service should end its open responses.
+    pub fn mount(&mut self, prefix: &'static str, service: HttpService) {
+        self.mounts.add(prefix, service);
+    }
+
+    /// Returns a network in which every address leads to this gateway's gRPC API, without a socket. Calls need a
+    /// credential as usual.
+    ///
+    /// The connections have no maximum age. A stopping gateway serves unary calls on them until all other connections
+    /// have ended, so that mounted services can finish their requests. The gateway then closes them without waiting.
+    pub fn in_process_network(&self) -> Network {
+        self.in_process.network()
     }
 
     /// Returns the source of the gateway's metrics.
@@ -59,9 +81,9 @@ impl Gateway {
 
     /// Serves until `cancel` fires, then closes sessions and streams and gives in-flight calls a grace period.
     pub async fn serve(self, incoming: impl Into<Incoming>, cancel: CancellationToken) {
-        let Gateway { core, authority, table, leaders } = self;
+        let Gateway { core, authority, table, leaders, mounts, in_process } = self;
         let (health, beside) = beside(&core.options).await;
-        let edge = Edge::new(core.clone(), authority.clone(), beside);
+        let edge = Edge::new(core.clone(), authority.clone(), mounts, beside);
         // Randomize each connection's maximum age, so that clients that connected at the same time do not all reconnect
         // at the same time.
         let max_age = || {
@@ -69,7 +91,11 @@ impl Gateway {
             core.jitter.duration_ms(most - most / 10..most)
         };
         let server = async {
-            server::serve(edge, incoming.into(), max_age, cancel.clone()).await;
+            tokio::select! {
+                biased;
+                () = server::serve(edge.clone(), incoming.into(), max_age, cancel.clone()) => {}
+                () = in_process.serve(edge) => {}
+            }
             // Upgraded WebSockets outlive their HTTP connections, so wait for them separately.
             core.sockets.wait().await;
             core.leaving.close();

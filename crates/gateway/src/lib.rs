@@ -9,16 +9,20 @@
 //! There are three request paths: [`unary`] for unary calls, [`stream`] for server streams and [`session`] for
 //! sessions. Streams and sessions survive a host failure. All three paths use [`retry_loop`] to pick a host, following
 //! the rules in [`retry`]. Start reading at [`edge`], where calls come in.
+//!
+//! Other protocols are served by [mounted](Gateway::mount) services, which this crate does not know.
 
 mod auth;
 mod core;
 mod edge;
 mod frames;
 mod gateway;
+mod in_process;
 mod inflate;
 mod jitter;
 mod levels;
 mod list_rooms;
+mod mounts;
 mod options;
 mod pool;
 mod projects;
@@ -37,6 +41,7 @@ mod websocket;
 mod wire;
 
 pub use gateway::Gateway;
+pub use mounts::HttpService;
 pub use options::GatewayOptions;
 pub use routing::{LeaderHint, ShardHost, ShardMap};
 pub use session::RESUME_TOKEN_TRAILER;

@@ -16,6 +16,8 @@ mod health;
 mod limits;
 #[path = "gateway/logs.rs"]
 mod logs;
+#[path = "gateway/mounts.rs"]
+mod mounts;
 #[path = "gateway/pages.rs"]
 mod pages;
 #[path = "gateway/receives.rs"]

@@ -58,11 +58,17 @@ impl Front {
 
     /// Starts a gateway that has not received the cluster table yet.
     pub async fn start_without_cluster_table(hosts: Vec<String>, options: GatewayOptions) -> Front {
+        Front::start_after(|_| {}, hosts, options).await
+    }
+
+    /// Like [`Front::start_without_cluster_table`], but calls `prepare` before the gateway serves.
+    pub async fn start_after(prepare: impl FnOnce(&mut Gateway), hosts: Vec<String>, options: GatewayOptions) -> Front {
         let (table, watched) = watch::channel(None);
         let (leaders, hints) = watch::channel(Arc::default());
         let clock = Arc::new(SystemClock(Instant::now()));
         let meta = conclave_cluster::MetaClient::new("the token of a scripted cluster".parse().unwrap());
-        let gateway = Gateway::new(options, meta, watched, hints, clock);
+        let mut gateway = Gateway::new(options, meta, watched, hints, clock);
+        prepare(&mut gateway);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let stop = CancellationToken::new();

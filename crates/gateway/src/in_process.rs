@@ -1,0 +1,88 @@
+//! Serves gRPC connections that start in the gateway's own process. Mounted services call the gateway over them.
+
+use std::io;
+use std::sync::Arc;
+
+use conclave_network::{Connection, Dial, Dialing, HTTP2_FRAME_BYTES, Network};
+use http::Request;
+use hyper::server::conn::http2::Builder;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::service::TowerToHyperService;
+use tokio::io::{DuplexStream, duplex};
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+use tonic::body::Body;
+use tower::ServiceExt;
+
+use crate::edge::Edge;
+use crate::pool::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
+
+/// Number of connections that can wait to be accepted. A further dial waits until the gateway accepts one.
+const BACKLOG: usize = 16;
+/// Maximum number of unread bytes in each direction of a connection.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Accepts the connections of [`InProcessListener::network`].
+pub struct InProcessListener {
+    dialer: Dialer,
+    dialed: mpsc::Receiver<DuplexStream>,
+}
+
+#[derive(Clone)]
+struct Dialer(mpsc::Sender<DuplexStream>);
+
+impl InProcessListener {
+    pub fn new() -> Self {
+        let (dialer, dialed) = mpsc::channel(BACKLOG);
+        InProcessListener { dialer: Dialer(dialer), dialed }
+    }
+
+    /// Returns a network in which every address leads to this listener.
+    pub fn network(&self) -> Network {
+        Network::Other(Arc::new(self.dialer.clone()))
+    }
+
+    /// Serves connections, and never returns. Dropping the future closes all connections at once.
+    pub async fn serve(mut self, edge: Edge) {
+        let builder = builder();
+        let mut connections = JoinSet::new();
+        // The channel never closes, because `self` holds a sender.
+        while let Some(connection) = self.dialed.recv().await {
+            while connections.try_join_next().is_some() {}
+            let service = edge.clone().map_request(|request: Request<hyper::body::Incoming>| request.map(Body::new));
+            let served = builder.serve_connection(TokioIo::new(connection), TowerToHyperService::new(service));
+            connections.spawn(async move {
+                if let Err(error) = served.await {
+                    tracing::debug!(%error, "an in-process connection broke");
+                }
+            });
+        }
+    }
+}
+
+impl Dial for Dialer {
+    fn dial(&self, _address: &str) -> Dialing {
+        let listener = self.0.clone();
+        Box::pin(async move {
+            let (client, server) = duplex(BUFFER_BYTES);
+            let stopped = |_| io::Error::new(io::ErrorKind::ConnectionRefused, "the gateway has stopped");
+            listener.send(server).await.map_err(stopped)?;
+            Ok(Box::new(client) as Box<dyn Connection>)
+        })
+    }
+}
+
+/// Returns HTTP/2 settings without pings, and without limits on open and on cancelled calls. One connection carries the
+/// calls of all clients of a mounted service, so a limit for the connection would let some clients block all others.
+/// The gateway's own limits on calls, streams and sessions still apply.
+fn builder() -> Builder<TokioExecutor> {
+    let mut builder = Builder::new(TokioExecutor::new());
+    builder
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .max_frame_size(HTTP2_FRAME_BYTES)
+        .max_concurrent_streams(u32::MAX)
+        .max_pending_accept_reset_streams(usize::MAX)
+        .max_local_error_reset_streams(None);
+    builder
+}

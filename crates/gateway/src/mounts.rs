@@ -1,0 +1,44 @@
+//! Finds the service that is mounted at a request's path.
+
+use std::convert::Infallible;
+
+use http::{Request, Response};
+use tonic::body::Body;
+use tower::util::BoxCloneSyncService;
+
+/// An HTTP service that answers every request, also those that it refuses.
+pub type HttpService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
+
+/// Services by path prefix; see [`Gateway::mount`](crate::Gateway::mount).
+#[derive(Default)]
+pub struct Mounts(Vec<(&'static str, HttpService)>);
+
+impl Mounts {
+    pub fn add(&mut self, prefix: &'static str, service: HttpService) {
+        self.0.push((prefix, service));
+    }
+
+    /// Returns the first service whose prefix matches `path`.
+    pub fn find(&self, path: &str) -> Option<&HttpService> {
+        self.0.iter().find(|(prefix, _)| starts_with_segments(path, prefix)).map(|(_, service)| service)
+    }
+}
+
+fn starts_with_segments(path: &str, prefix: &str) -> bool {
+    path.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn prefix_matches_only_whole_path_segments() {
+        for path in ["/mesh", "/mesh/", "/mesh/v1/me"] {
+            assert!(starts_with_segments(path, "/mesh"), "{path}");
+        }
+        for path in ["", "/", "/mes", "/meshagent", "/mesh.json", "/Mesh", "/v1/mesh", "//mesh"] {
+            assert!(!starts_with_segments(path, "/mesh"), "{path}");
+        }
+    }
+}
