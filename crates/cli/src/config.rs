@@ -141,6 +141,8 @@ pub struct GatewayConfig {
     pub metrics: bool,
     /// Cluster name expected in the `aud` claim of tokens; `None` if `aud` is ignored.
     pub token_audience: Option<String>,
+    /// Time after an MCP agent's last sign of life at which its claims on tasks end.
+    pub mesh_claim_ttl: Duration,
     /// Log filter in `tracing` syntax.
     pub log: String,
     pub log_format: LogFormat,
@@ -219,6 +221,7 @@ pub fn load_gateway(flags: &GatewayFlags, environment: &[(String, String)]) -> R
         page: layers.required(&options::GATEWAY_PAGE, parse::boolean)?,
         metrics: layers.required(&options::GATEWAY_METRICS, parse::boolean)?,
         token_audience: layers.optional(&options::GATEWAY_TOKEN_AUDIENCE, parse::audience)?,
+        mesh_claim_ttl: layers.required(&options::GATEWAY_MESH_CLAIM_TTL, parse::mesh_claim_ttl)?,
         log: layers.required(&options::GATEWAY_LOG, parse::log_filter)?,
         log_format: layers.required(&options::GATEWAY_LOG_FORMAT, parse::log_format)?,
         token: token(&layers)?,

@@ -10,6 +10,7 @@ mod credential;
 mod dev;
 mod duration;
 mod events;
+mod mesh;
 mod messaging;
 mod moment;
 mod operator;
@@ -33,6 +34,7 @@ pub use credential::{CredentialArgs, SecretText};
 pub use dev::DevFlags;
 pub use duration::{parse as parse_duration, written as written_duration};
 pub use events::{FollowArgs, StopConditionArgs};
+pub use mesh::MeshFlags;
 pub use messaging::{MessageArgs, MessagingCommand};
 pub use moment::moment as parse_timestamp;
 pub use operator::{LeaderArgs, OperatorFlags, StatusArgs};
@@ -129,6 +131,8 @@ pub enum Command {
         #[command(subcommand)]
         command: ProvidersCommand,
     },
+    /// Let AI agents in editors work as a team, through MCP
+    Mesh(Box<MeshFlags>),
     /// Print the internal address of the host that leads a room's shard (needs the cluster token)
     Leader(LeaderArgs),
     /// Print the hosts, the status of their storage, and any problems of their replicas (needs the cluster token)

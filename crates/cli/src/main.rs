@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clap::Parser;
 use conclave_cli::flags::{Cli, Command};
 use conclave_cli::{config, doctor, roles, verbs};
+use conclave_mesh_cli::{MeshArgs, Program};
 
 /// Replaces glibc's allocator, which took 8% of CPU time in `cargo xtask bench sustained 1KiBx64`. RocksDB's C++ code
 /// still uses glibc's allocator.
@@ -17,7 +18,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
-    let command = Cli::parse().command;
+    let command = match Cli::parse().command {
+        Command::Mesh(flags) => return run_mesh(flags.arguments),
+        command => command,
+    };
     let done = tokio::runtime::Runtime::new().context("no runtime").and_then(|runtime| {
         let done = runtime.block_on(run(command));
         runtime.shutdown_timeout(SHUTDOWN_GRACE);
@@ -32,6 +36,13 @@ fn main() -> ExitCode {
             ExitCode::from(verbs::exit_status(&error))
         }
     }
+}
+
+/// Runs `conclave mesh …`, which builds a runtime of its own and reports its own errors.
+fn run_mesh(arguments: MeshArgs) -> ExitCode {
+    // Editors are configured to start this path. If the path is unknown, they must find the program through `PATH`.
+    let path = std::env::current_exe().unwrap_or_else(|_| "conclave".into());
+    conclave_mesh_cli::run(arguments, Program { path, first_arguments: vec!["mesh".into()] })
 }
 
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
@@ -53,6 +64,7 @@ async fn run(command: Command) -> Result<()> {
         Command::Participants { flags, command } => verbs::revocations::change_participant(&flags, command).await,
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
+        Command::Mesh(_) => unreachable!("`main` runs this command outside of the runtime"),
         Command::Leader(leader) => verbs::operator::print_leader(leader).await,
         Command::Status(status) => verbs::status::print_status(status).await,
         Command::Doctor(arguments) => doctor::run(arguments).await,

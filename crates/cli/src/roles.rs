@@ -5,6 +5,7 @@ mod gateway;
 mod host;
 #[cfg(not(feature = "rocksdb"))]
 mod memory_store;
+mod mesh;
 mod probes;
 #[cfg(feature = "rocksdb")]
 mod store;

@@ -2,6 +2,7 @@
 //! because a local cluster shares no settings with other nodes.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use conclave_types::ProjectId;
 
@@ -24,6 +25,8 @@ pub struct DevConfig {
     /// True if all connections use TLS, with certificates that the cluster creates.
     pub tls: bool,
     pub project: ProjectId,
+    /// Time after an MCP agent's last sign of life at which its claims on tasks end.
+    pub mesh_claim_ttl: Duration,
     /// Log filter in `tracing` syntax.
     pub log: String,
 }
@@ -55,6 +58,7 @@ pub fn load_dev(flags: &DevFlags) -> Result<DevConfig, ConfigError> {
         listen: value("listen", &flags.listen, if flags.tls { localhost } else { loopback })?,
         tls: flags.tls,
         project: value("project", &flags.project, parse::project)?,
+        mesh_claim_ttl: value("mesh-claim-ttl", &flags.mesh_claim_ttl, parse::mesh_claim_ttl)?,
         log: value("log", &flags.log, parse::log_filter)?,
         data,
     })

@@ -79,7 +79,7 @@ impl Spec {
 }
 
 /// All options, in the order of the sample configuration.
-pub static ALL: [&Spec; 38] = [
+pub static ALL: [&Spec; 39] = [
     &CLUSTER_TOKEN,
     &CLUSTER_TOKEN_FILE,
     &CLUSTER_INITIAL_HOSTS,
@@ -116,6 +116,7 @@ pub static ALL: [&Spec; 38] = [
     &GATEWAY_PAGE,
     &GATEWAY_METRICS,
     &GATEWAY_TOKEN_AUDIENCE,
+    &GATEWAY_MESH_CLAIM_TTL,
     &GATEWAY_LOG,
     &GATEWAY_LOG_FORMAT,
 ];
@@ -425,6 +426,18 @@ pub static GATEWAY_TOKEN_AUDIENCE: Spec = Spec {
               not read.",
     default: None,
     example: "studio",
+    since: "0.2.0",
+};
+
+pub static GATEWAY_MESH_CLAIM_TTL: Spec = Spec {
+    section: Section::Gateway,
+    name: "mesh_claim_ttl",
+    flag: "mesh-claim-ttl",
+    kind: Kind::Text,
+    meaning: "Time after an MCP agent's last sign of life at which its claims on tasks end; a whole number with a unit, \
+              2s to 24h.",
+    default: Some("30m"),
+    example: "30m",
     since: "0.2.0",
 };
 

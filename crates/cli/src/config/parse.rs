@@ -10,6 +10,7 @@ use conclave_types::ProjectId;
 use conclave_types::limits::MAX_SHARDS;
 
 use super::Address;
+use crate::flags::{parse_duration, written_duration};
 
 /// Maximum number of addresses in a host list. The limit is generous: a node needs only a few addresses to find its
 /// cluster, and operators write the `initial_hosts` list by hand.
@@ -31,6 +32,9 @@ const COMPACT_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 100..=10_000_000;
 /// Allowed number of entries to keep after a Raft log compaction. If fewer were kept, a follower that lags by just one
 /// heartbeat could no longer catch up from the log and would need a snapshot.
 const KEEP_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 10..=10_000_000;
+/// Allowed time for which a silent MCP agent keeps its claims on tasks. Below this range, one leader election could end
+/// the claims of working agents. Above this range, a crashed agent would block its tasks for more than a day.
+const MESH_CLAIM_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 2_000..=24 * 60 * 60 * 1_000;
 
 /// Description of an option's valid values. An error message prints the description after the words "must be".
 pub type Rule = String;
@@ -93,6 +97,14 @@ pub fn document_version_interval(text: &str) -> Result<Option<Duration>, Rule> {
         Ok(seconds @ 1..=MAX_VERSION_INTERVAL_S) => Ok(Some(Duration::from_secs(seconds))),
         _ => Err(format!("seconds from 1 to {MAX_VERSION_INTERVAL_S}, or 0 for never")),
     }
+}
+
+pub fn mesh_claim_ttl(text: &str) -> Result<Duration, Rule> {
+    let (least, most) = (*MESH_CLAIM_TTL_RANGE_MS.start(), *MESH_CLAIM_TTL_RANGE_MS.end());
+    let range = Duration::from_millis(least)..=Duration::from_millis(most);
+    let (least, most) = (written_duration(least), written_duration(most));
+    let ttl = parse_duration(text).ok().filter(|ttl| range.contains(ttl));
+    ttl.ok_or_else(|| format!("a whole number with a unit, from {least} to {most}"))
 }
 
 pub fn log_compaction_threshold(text: &str) -> Result<u64, Rule> {

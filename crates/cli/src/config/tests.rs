@@ -258,6 +258,25 @@ fn dev_config_requires_one_or_three_hosts_and_a_loopback_address() {
 }
 
 #[test]
+fn mesh_claim_ttl_defaults_to_30_minutes_and_must_be_2_seconds_to_24_hours() {
+    let gateway = |environment: &[(&str, &str)]| {
+        let environment = [variables(&GATEWAY), variables(environment)].concat();
+        load_gateway(&GatewayFlags::default(), &environment).map(|config| config.mesh_claim_ttl.as_secs())
+    };
+    let both_roles = |text: &str| {
+        let dev = load_dev(&crate::flags::DevFlags { mesh_claim_ttl: text.to_owned(), ..dev_flags() });
+        [gateway(&[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", text)]), dev.map(|config| config.mesh_claim_ttl.as_secs())]
+    };
+    assert_eq!((gateway(&[]), load_dev(&dev_flags()).unwrap().mesh_claim_ttl.as_secs()), (Ok(1_800), 1_800));
+    assert_eq!(both_roles("2s"), [Ok(2), Ok(2)]);
+    assert_eq!(both_roles("24h"), [Ok(86_400), Ok(86_400)]);
+    for refused in ["1999ms", "86401s", "30", ""].into_iter().flat_map(both_roles) {
+        let error = refused.unwrap_err().to_string();
+        assert!(error.ends_with("must be a whole number with a unit, from 2s to 24h"), "{error}");
+    }
+}
+
+#[test]
 fn uncommented_sample_is_valid_for_host_and_gateway() {
     let sample = sample();
     let values = sample.lines().map(|line| match line.strip_prefix('#') {

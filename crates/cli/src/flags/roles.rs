@@ -126,6 +126,9 @@ pub struct GatewayFlags {
     /// names but not this name
     #[arg(long, value_name = "NAME")]
     pub token_audience: Option<String>,
+    /// Time after an MCP agent's last sign of life at which its claims on tasks end: 2s to 24h
+    #[arg(long, value_name = "DURATION")]
+    pub mesh_claim_ttl: Option<String>,
 }
 
 /// A configuration option, paired with the value that the command line gives for the option, if any.
@@ -185,6 +188,7 @@ impl GatewayFlags {
             (&options::GATEWAY_PAGE, &self.page),
             (&options::GATEWAY_METRICS, &self.metrics),
             (&options::GATEWAY_TOKEN_AUDIENCE, &self.token_audience),
+            (&options::GATEWAY_MESH_CLAIM_TTL, &self.mesh_claim_ttl),
             (&options::GATEWAY_LOG, &self.common.log),
             (&options::GATEWAY_LOG_FORMAT, &self.common.log_format),
         ])

@@ -86,9 +86,11 @@ pub async fn run(config: DevConfig) -> Result<()> {
     let stop = CancellationToken::new();
     let network = network_to_hosts(node_tls.as_ref())?;
     let options = GatewayOptions { reflection: true, page: true, metrics: true, network, ..GatewayOptions::default() };
+    let mesh = conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl, tls: config.tls, ..Default::default() };
     let (exporting, gateway_named) = (telemetry.clone(), named("gateway".to_owned()));
     let export = move |figures| exporting.export(gateway_named, figures);
-    let serving = tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, edges, export, stop.clone()));
+    let serving =
+        tokio::spawn(gateway::serve(plan.hosts.clone(), token.clone(), options, mesh, edges, export, stop.clone()));
 
     let participant_token = create_dev_admin_token(&hosts[0].host, &token, &config).await?;
     let greeting = greeting(&folder, &plan, &url, &config, &participant_token, certificates.as_ref());
@@ -223,6 +225,7 @@ fn greeting(
         "Conclave: {hosts} hosts and a gateway, data in {data}
 
   address  {address}
+  mcp      {address}/mcp
   project  {project}
   token    {token}
 {ca}

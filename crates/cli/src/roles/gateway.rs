@@ -11,6 +11,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use super::mesh::{self, ProjectTokens};
 use super::{bind, probes, shutdown_signal, start_telemetry};
 use crate::config::{Address, GatewayConfig, GatewayTlsConfig, network_to_hosts};
 use crate::system_clock::SystemClock;
@@ -33,8 +34,10 @@ pub async fn run(config: GatewayConfig) -> Result<()> {
         network,
         ..GatewayOptions::default()
     };
+    let mesh =
+        conclave_mesh::Options { claim_ttl: config.mesh_claim_ttl, tls: config.tls.is_some(), ..Default::default() };
     let export = |figures| telemetry.export(identity, figures);
-    let serving = serve(hosts, config.token, options, listeners, export, stop.clone());
+    let serving = serve(hosts, config.token, options, mesh, listeners, export, stop.clone());
     let stopping = async {
         let told = shutdown_signal().await;
         stop.cancel();
@@ -64,17 +67,20 @@ pub(super) async fn serve(
     hosts: Vec<String>,
     token: ClusterToken,
     options: GatewayOptions,
+    mesh_options: conclave_mesh::Options,
     listeners: Listeners,
     export: impl FnOnce(Arc<dyn Source>),
     stop: CancellationToken,
 ) -> Result<()> {
-    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token));
+    let table = TableClient::start_with_meta_client(hosts, MetaClient::over(options.network.clone(), token.clone()));
     let serves_metrics = options.metrics;
     let mut seed = [0; 8];
     getrandom::fill(&mut seed)?;
     let options = GatewayOptions { seed: u64::from_le_bytes(seed), ..options };
-    let gateway =
-        Gateway::new(options, table.meta_client(), table.table(), table.leaders(), Arc::new(SystemClock::new()));
+    let clock = Arc::new(SystemClock::new());
+    let mut gateway = Gateway::new(options, table.meta_client(), table.table(), table.leaders(), clock.clone());
+    let mesh_tokens = ProjectTokens::new(table.table(), token, clock);
+    mesh::mount(&mut gateway, mesh_tokens.clone(), mesh_options, stop.clone());
     export(gateway.figures());
     let probes = listeners.probes.map(|listener| {
         let pages = if serves_metrics { probes::metrics_page(gateway.figures()) } else { Routes::default() };
@@ -89,6 +95,7 @@ pub(super) async fn serve(
     tokio::select! {
         () = gateway.serve(listeners.clients, stop.clone()) => {}
         () = close_probes => {}
+        () = mesh_tokens.follow_table() => {}
     }
     table.shutdown().await;
     Ok(())

@@ -49,7 +49,7 @@ pub const WITHOUT_STATE_MACHINE: [&str; 2] = ["conclave-client", "conclave-gatew
 
 /// Each crate with the workspace crates that it may depend on, lowest layer first. Every crate must be listed here or
 /// in `UNSHIPPED`.
-pub const EDGES: [(&str, &[&str]); 25] = [
+pub const EDGES: [(&str, &[&str]); 27] = [
     ("conclave-types", &[]),
     ("conclave-network", &[]),
     ("conclave-faults", &[]),
@@ -69,6 +69,8 @@ pub const EDGES: [(&str, &[&str]); 25] = [
     ("conclave-tls", &["conclave-network"]),
     ("conclave-oidc", &["conclave-types", "conclave-proto", "conclave-auth"]),
     ("conclave-client", &["conclave-types", "conclave-network", "conclave-tls", "conclave-proto"]),
+    ("conclave-mesh", &["conclave-types", "conclave-network", "conclave-proto", "conclave-client"]),
+    ("conclave-mesh-cli", &[]),
     (
         "conclave-cluster",
         &[
@@ -136,6 +138,8 @@ pub const EDGES: [(&str, &[&str]); 25] = [
             "conclave-cluster",
             "conclave-host",
             "conclave-gateway",
+            "conclave-mesh",
+            "conclave-mesh-cli",
             "conclave-telemetry",
         ],
     ),
@@ -164,8 +168,8 @@ pub const OWNED: [(&str, &[&str]); 24] = [
     ("hashring", &["conclave-placement"]),
     // The tests of `conclave-access` and the suites need `jsonwebtoken` to sign tokens without using `conclave-auth`.
     ("jsonwebtoken", &["conclave-auth", "conclave-oidc", "conclave-access", "conclave-tests"]),
-    ("rustls", &["conclave-tls", "conclave-oidc"]),
-    ("hyper-rustls", &["conclave-oidc"]),
+    ("rustls", &["conclave-tls", "conclave-oidc", "conclave-mesh-cli"]),
+    ("hyper-rustls", &["conclave-oidc", "conclave-mesh-cli"]),
     ("prost-build", &["conclave-proto"]),
     ("tonic-prost-build", &["conclave-proto"]),
     ("protox", &["conclave-proto"]),
@@ -176,7 +180,7 @@ pub const OWNED: [(&str, &[&str]); 24] = [
     ("opentelemetry-proto", &["conclave-telemetry", "conclave-tests"]),
     ("opentelemetry_sdk", &["conclave-telemetry"]),
     ("tracing-opentelemetry", &["conclave-telemetry"]),
-    ("clap", &["conclave-cli", "conclave-tests", "conclave-bench"]),
+    ("clap", &["conclave-cli", "conclave-mesh-cli", "conclave-tests", "conclave-bench"]),
     ("tokio-tungstenite", &["conclave-gateway", "conclave-bench-compare"]),
     ("turmoil", &["conclave-simulation"]),
     ("mad-turmoil", &["conclave-simulation"]),
