@@ -1,0 +1,106 @@
+//! Turns a gateway's HTTP response into a JSON value or a [`Refusal`].
+
+use anyhow::Result;
+use bytes::Bytes;
+use http::{Response, StatusCode};
+use serde_json::Value;
+
+use super::{NoAnswer, Refusal};
+
+/// Reads a response of the management API.
+pub(super) fn from_management(response: &Response<Bytes>) -> Result<Value> {
+    let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    if response.status().is_success() && body.is_object() {
+        return Ok(body);
+    }
+    Err(refusal(response.status(), &body).into())
+}
+
+/// Reads the response to a `tools/call`, which is JSON or server-sent events.
+pub(super) fn from_tool(response: &Response<Bytes>) -> Result<Value> {
+    let content_type = response.headers().get(http::header::CONTENT_TYPE);
+    let mut reply = if content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/event-stream")) {
+        reply_in_events(&String::from_utf8_lossy(response.body()))
+            .ok_or_else(|| NoAnswer::Lost("the gateway ended the call without an answer; try again".to_owned()))?
+    } else {
+        from_management(response)?
+    };
+    match reply.pointer_mut("/result/structuredContent").map(Value::take) {
+        Some(answer) if answer["ok"] == true => Ok(answer),
+        Some(answer) if answer["error"] == "unavailable" => {
+            Err(refusal(StatusCode::SERVICE_UNAVAILABLE, &answer).into())
+        }
+        Some(answer) => Err(refusal(response.status(), &answer).into()),
+        None => Err(refusal(response.status(), &reply).into()),
+    }
+}
+
+/// Returns the JSON-RPC response among server-sent events. The gateway writes each message on one line.
+fn reply_in_events(events: &str) -> Option<Value> {
+    let data = events.lines().filter_map(|line| line.strip_prefix("data:"));
+    data.filter_map(|data| serde_json::from_str::<Value>(data).ok()).find(|message| message.get("id").is_some())
+}
+
+/// Reads `{error, message}` or a JSON-RPC error. Any other body comes from a proxy or another kind of server.
+fn refusal(status: StatusCode, body: &Value) -> Refusal {
+    let message = body["message"].as_str().or(body["error"]["message"].as_str());
+    let unexpected = || match status.as_u16() {
+        401 => "the key is missing, wrong, expired or revoked".to_owned(),
+        500.. => format!("the server answered {status}; try again later"),
+        _ => format!(
+            "the server's answer ({status}) is not that of a Conclave gateway with meshworks; check the address and \
+             the gateway's version"
+        ),
+    };
+    Refusal {
+        status: status.as_u16(),
+        error: body["error"].as_str().unwrap_or_default().to_owned(),
+        message: message.map_or_else(unexpected, str::to_owned),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn response(status: u16, content_type: &str, body: &str) -> Response<Bytes> {
+        Response::builder().status(status).header("content-type", content_type).body(body.to_owned().into()).unwrap()
+    }
+
+    fn refused(answer: Result<Value>) -> Refusal {
+        answer.unwrap_err().downcast().unwrap()
+    }
+
+    #[test]
+    fn management_error_keeps_status_code_and_message() {
+        let body = r#"{"error": "invite_used", "message": "ask for another"}"#;
+        let refusal = refused(from_management(&response(410, "application/json", body)));
+        assert_eq!((refusal.status, refusal.to_string().as_str()), (410, "ask for another (invite_used)"));
+    }
+
+    #[test]
+    fn page_of_another_server_is_refused_with_a_hint_at_the_address() {
+        let refusal = refused(from_management(&response(200, "text/html", "<html>")));
+        assert!(refusal.message.contains("check the address"), "{refusal}");
+    }
+
+    #[test]
+    fn tool_answer_is_read_from_json_and_from_events() {
+        let reply = r#"{"id": 1, "result": {"structuredContent": {"ok": true, "created": true}}}"#;
+        assert_eq!(from_tool(&response(200, "application/json", reply)).unwrap()["created"], true);
+        let events = format!(": quiet\n\ndata: {{\"method\": \"notifications/progress\"}}\n\ndata: {reply}\r\n\r\n");
+        assert_eq!(from_tool(&response(200, "text/event-stream", &events)).unwrap()["created"], true);
+        assert!(from_tool(&response(200, "text/event-stream", ": quiet\n\n")).unwrap_err().is::<NoAnswer>());
+    }
+
+    #[test]
+    fn tool_errors_and_protocol_errors_are_refusals() {
+        let refusal = |reply: &str| refused(from_tool(&response(200, "application/json", reply)));
+        let tool_error = |code: &str| {
+            refusal(&format!(r#"{{"result": {{"structuredContent": {{"ok": false, "error": "{code}"}}}}}}"#))
+        };
+        assert_eq!(tool_error("name_taken").error, "name_taken");
+        assert_eq!(tool_error("unavailable").status, 503);
+        assert_eq!(refusal(r#"{"error": {"code": -32602, "message": "unknown tool"}}"#).message, "unknown tool");
+    }
+}

@@ -1,0 +1,49 @@
+//! Opens TCP and TLS connections to a gateway.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::connect::HttpConnector;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, RootCertStore};
+
+const CA_VARIABLE: &str = "CONCLAVE_TLS_CA";
+const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+/// Silence after which TCP checks the connection. Ends a long wait whose network is gone, as after a laptop slept.
+const KEEPALIVE: Duration = Duration::from_secs(30);
+
+pub(super) type Connector = HttpsConnector<HttpConnector>;
+
+/// Returns a connector. Reads root certificates only if `address` needs them.
+pub(super) fn for_address(address: &str) -> Result<Connector> {
+    let roots = if address.starts_with("https://") { trusted_roots()? } else { RootCertStore::empty() };
+    let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    tcp.set_connect_timeout(Some(CONNECT_LIMIT));
+    tcp.set_keepalive(Some(KEEPALIVE));
+    Ok(HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1().wrap_connector(tcp))
+}
+
+/// Loads the certificates that `CONCLAVE_TLS_CA` names, else the system's.
+fn trusted_roots() -> Result<RootCertStore> {
+    let mut roots = RootCertStore::empty();
+    let Some(file) = std::env::var_os(CA_VARIABLE).filter(|file| !file.is_empty()).map(PathBuf::from) else {
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        ensure!(!roots.is_empty(), "found no root certificates; install the system's, or set {CA_VARIABLE}");
+        return Ok(roots);
+    };
+    let pem =
+        std::fs::read(&file).with_context(|| format!("cannot read {}, which {CA_VARIABLE} names", file.display()))?;
+    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(&pem).flatten());
+    ensure!(!roots.is_empty(), "{} has no certificate; {CA_VARIABLE} must name a PEM file", file.display());
+    Ok(roots)
+}

@@ -1,0 +1,248 @@
+//! The command line for teams of AI agents: `conclave mesh`, and the same verbs in the small binary `conclave-mesh`.
+//!
+//! This crate runs on laptops. It must not depend on another Conclave crate, and it reaches a gateway only over HTTP.
+//! Start reading at [`Verb`]. Then read [`login`], which finds the key, and [`api`], which calls the gateway.
+
+mod api;
+mod bridge;
+mod doctor;
+mod editors;
+mod go;
+mod headers;
+mod hook;
+mod launch;
+mod login;
+mod setup;
+mod slot;
+mod verbs;
+mod workspace;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::OnceLock;
+
+use anyhow::{Context, Result};
+use clap::{Args, Subcommand};
+
+use crate::api::Refusal;
+use crate::verbs::{board, invites, join, members, messages, print, projects, status};
+
+const SMALL_BINARY: &str = "conclave-mesh";
+
+/// Result of [`Program::command`] for this process, so that any error can name the command that helps.
+static COMMAND: OnceLock<String> = OnceLock::new();
+
+// The verbs and the flag that they share. A doc comment here would replace the help text of the enclosing command.
+#[derive(Args)]
+#[command(arg_required_else_help = true)]
+pub struct MeshArgs {
+    /// Address of the gateway [default: CONCLAVE_MESH_ADDRESS, else the address of the last login]
+    #[arg(long, global = true, value_name = "URL")]
+    address: Option<String>,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+/// Omits the arguments, because they may contain a key or an invite.
+impl fmt::Debug for MeshArgs {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("MeshArgs").finish_non_exhaustive()
+    }
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Check an account's key and keep it in the keychain
+    Login(login::LoginArgs),
+    /// Remove a key from the keychain
+    Logout(login::LogoutArgs),
+    /// Log in, create the meshwork and the agent, set up the editor and start it
+    Go(go::GoArgs),
+    /// Create an agent's workspace and add the agent to an editor's configuration
+    Setup(setup::SetupArgs),
+    /// Start an agent's editor in its workspace
+    Run(launch::RunArgs),
+    /// Invite a guest to run one agent of a meshwork
+    Invite(invites::InviteArgs),
+    /// Accept an invite; needs no account
+    Join(join::JoinArgs),
+    /// List the invites of a meshwork
+    Invites(verbs::ListArgs),
+    /// List the guests of a meshwork
+    Members(verbs::ListArgs),
+    /// Revoke an invite that was not used yet
+    RevokeInvite(invites::RevokeArgs),
+    /// Revoke a guest's key
+    RevokeMember(members::RevokeArgs),
+    /// Show the agents and the unfinished tasks of a meshwork
+    Board(board::BoardArgs),
+    /// Show the account, the address, the versions and the live agents
+    Status(verbs::OutputArgs),
+    /// Send a message as one of your agents
+    Send(messages::SendArgs),
+    /// Show the messages of one of your agents, without confirming them
+    Read(messages::ReadArgs),
+    /// List the meshworks and their agents
+    #[command(visible_aliases = ["list", "ls"])]
+    Projects(verbs::OutputArgs),
+    /// Check the key, the gateway and the workspaces
+    Doctor(doctor::DoctorArgs),
+    /// For editors: serve MCP on standard input and output, and pass the calls to the gateway
+    Serve(bridge::ServeArgs),
+    /// For editors: print the HTTP headers of an agent, including its key
+    Headers(headers::HeadersArgs),
+    /// For Claude Code: keep a turn from ending while the agent has unread messages
+    Hook(hook::HookArgs),
+}
+
+/// The running program, as an editor or a user would start it again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Program {
+    pub path: PathBuf,
+    /// Arguments before the verb: `mesh` for `conclave`, none for `conclave-mesh`.
+    pub first_arguments: Vec<String>,
+}
+
+impl Program {
+    /// Describes this process. If the system does not know the executable's path, uses the name that started it.
+    pub fn current(first_arguments: &[&str]) -> Program {
+        let started_as = || std::env::args_os().next().map_or_else(|| SMALL_BINARY.into(), PathBuf::from);
+        Program {
+            path: std::env::current_exe().unwrap_or_else(|_| started_as()),
+            first_arguments: first_arguments.iter().map(|&argument| argument.to_owned()).collect(),
+        }
+    }
+
+    /// Returns the words that a user types before a verb: `conclave mesh` or `conclave-mesh`.
+    pub fn command(&self) -> String {
+        let file = self.path.file_name().and_then(|name| name.to_str()).unwrap_or(SMALL_BINARY);
+        let mut words = vec![file.strip_suffix(".exe").unwrap_or(file)];
+        words.extend(self.first_arguments.iter().map(String::as_str));
+        words.join(" ")
+    }
+}
+
+/// Runs a verb and prints its error, if any. Builds its own runtime, so it must be called outside of one.
+pub fn run(args: MeshArgs, program: Program) -> ExitCode {
+    COMMAND.get_or_init(|| program.command());
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let done = runtime.context("cannot start the async runtime").and_then(|runtime| {
+        let done = runtime.block_on(run_verb(args.verb, args.address.as_deref(), &program));
+        // A blocking read of standard input or a name lookup must not delay the exit.
+        runtime.shutdown_background();
+        done
+    });
+    match done {
+        Ok(()) => ExitCode::SUCCESS,
+        // The reader closed the pipe, as `| head` does, which is not a failure.
+        Err(error) if is_broken_pipe(&error) => ExitCode::SUCCESS,
+        Err(error) => {
+            print::note(&explain(&error));
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Returns [`Program::command`] of the running program.
+pub(crate) fn command() -> &'static str {
+    COMMAND.get().map_or(SMALL_BINARY, String::as_str)
+}
+
+async fn run_verb(verb: Verb, address: Option<&str>, program: &Program) -> Result<()> {
+    match verb {
+        Verb::Login(args) => login::log_in(args, address).await,
+        Verb::Logout(args) => login::log_out(args, address),
+        Verb::Go(args) => go::run(args, address, program).await,
+        Verb::Setup(args) => setup::run(args, address, program).await,
+        Verb::Run(args) => launch::run(args, address, program).await,
+        Verb::Invite(args) => invites::create(args, address).await,
+        Verb::Join(args) => join::run(args, address).await,
+        Verb::Invites(args) => invites::list(args, address).await,
+        Verb::Members(args) => members::list(args, address).await,
+        Verb::RevokeInvite(args) => invites::revoke(args, address).await,
+        Verb::RevokeMember(args) => members::revoke(args, address).await,
+        Verb::Board(args) => board::run(args, address).await,
+        Verb::Status(args) => status::run(args, address).await,
+        Verb::Send(args) => messages::send(args, address).await,
+        Verb::Read(args) => messages::read(args, address).await,
+        Verb::Projects(args) => projects::run(args, address).await,
+        Verb::Doctor(args) => doctor::run(args, address, program).await,
+        Verb::Serve(args) => bridge::run(args, address).await,
+        Verb::Headers(args) => headers::run(args, address).await,
+        Verb::Hook(args) => hook::run(args, address).await,
+    }
+}
+
+fn is_broken_pipe(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
+}
+
+/// Returns the text that a failed verb prints.
+fn explain(error: &anyhow::Error) -> String {
+    let is_key_refused = error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.status == 401);
+    if is_key_refused {
+        format!("error: {error:#}\nremedy: {}", login::remedy_for_refused_key())
+    } else {
+        format!("error: {error:#}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::error::ErrorKind;
+    use clap::{CommandFactory, Parser};
+
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Cli {
+        #[command(flatten)]
+        args: MeshArgs,
+    }
+
+    fn parse(line: &str) -> Result<Cli, clap::Error> {
+        Cli::try_parse_from([SMALL_BINARY].into_iter().chain(line.split(' ')))
+    }
+
+    #[test]
+    fn documented_command_lines_parse() {
+        Cli::command().debug_assert();
+        for line in [
+            "login",
+            "login Bearer abc --address localhost:7080",
+            "logout shop/designer",
+            "invite shop designer --role draws --days 7 --key-days 30",
+            "join mc_inv_0 --display-name Ann --print-key",
+            "--address localhost:7080 invites shop --output json",
+            "revoke-invite shop.1",
+            "revoke-member shop 1",
+            "board shop --watch",
+            "send shop lead:* good morning",
+            "read shop lead --follow",
+            "ls",
+        ] {
+            assert!(parse(line).is_ok(), "{line}");
+        }
+    }
+
+    #[test]
+    fn mistyped_verb_exits_with_2_and_names_the_nearest() {
+        let error = parse("borad shop").unwrap_err();
+        assert_eq!((error.kind(), error.exit_code()), (ErrorKind::InvalidSubcommand, 2));
+        assert!(error.to_string().contains("'board'"), "{error}");
+    }
+
+    #[test]
+    fn debug_output_omits_the_key() {
+        assert!(!format!("{:?}", parse("login secret").unwrap()).contains("secret"));
+    }
+
+    #[test]
+    fn command_is_the_file_name_with_the_first_arguments() {
+        let large = Program { path: "/usr/bin/conclave".into(), first_arguments: vec!["mesh".to_owned()] };
+        assert_eq!(large.command(), "conclave mesh");
+        let small = Program { path: "bin/conclave-mesh.exe".into(), first_arguments: Vec::new() };
+        assert_eq!(small.command(), "conclave-mesh");
+    }
+}

@@ -1,0 +1,235 @@
+//! Finds the key and the address for a call, and implements `login` and `logout`.
+//!
+//! The key is `CONCLAVE_MESH_KEY`, else an entry of the keychain. The name of each entry contains the gateway's
+//! address, so a key from the keychain is sent only to the gateway for which it was stored.
+
+pub(crate) mod keychain;
+pub(crate) mod pasted;
+pub(crate) mod remembered;
+
+use std::fmt;
+use std::io::{BufRead, IsTerminal, Read};
+
+use anyhow::{Context, Result, anyhow, bail};
+use clap::Args;
+use serde_json::Value;
+
+use self::keychain::Entry;
+use self::remembered::Remembered;
+use crate::api::Api;
+use crate::command;
+use crate::slot::Slot;
+use crate::verbs::print;
+
+pub(crate) const KEY_VARIABLE: &str = "CONCLAVE_MESH_KEY";
+pub(crate) const ADDRESS_VARIABLE: &str = "CONCLAVE_MESH_ADDRESS";
+/// Address of `conclave dev`.
+const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7080";
+const HOW_TO_GET_A_KEY: &str = "an operator creates a key with `conclave token create --name NAME --scope mesh`";
+
+/// A gateway and the key for it.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Login {
+    /// URL such as `http://host:port`, without a slash at the end.
+    pub address: String,
+    pub key: String,
+}
+
+impl fmt::Debug for Login {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Login").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct LoginArgs {
+    /// Key of the account; leave it out to be asked, which keeps the key out of the shell's history
+    // A list, so that `Bearer KEY` works without quotes.
+    key: Vec<String>,
+}
+
+#[derive(Args)]
+pub(crate) struct LogoutArgs {
+    /// Remove the guest's key for this agent instead of the account's key
+    #[arg(value_name = "MESH/AGENT")]
+    slot: Option<Slot>,
+}
+
+/// Returns a guest's key for `slot` if there is one, else the account's key.
+pub(crate) fn find(address: Option<&str>, slot: Option<&Slot>) -> Result<Login> {
+    let address = choose_address(address, slot)?;
+    match stored_key(&address, slot)? {
+        Some(key) => Ok(Login { address, key }),
+        None => bail!(
+            "there is no key for {address}; run `{0} login --address URL`, accept an invite with `{0} join INVITE`, or \
+             set {KEY_VARIABLE}",
+            command()
+        ),
+    }
+}
+
+/// Returns the account's key. Runs `login` if there is none.
+pub(crate) async fn find_or_ask(address: Option<&str>) -> Result<Login> {
+    let address = choose_address(address, None)?;
+    if let Some(key) = stored_key(&address, None)? {
+        return Ok(Login { address, key });
+    }
+    let login = Login { key: ask_for_key(&address)?, address };
+    check_and_store(&login).await?;
+    Ok(login)
+}
+
+/// Returns the slots for which this user accepted an invite.
+pub(crate) fn guest_slots() -> Vec<Slot> {
+    Remembered::read().map(|remembered| remembered.guest_slots(None)).unwrap_or_default()
+}
+
+/// Returns the slots for which this user accepted an invite, only those of one gateway if the user names one.
+pub(crate) fn guest_slots_at(address: Option<&str>) -> Result<Vec<Slot>> {
+    let address = named_address(address)?;
+    Ok(Remembered::read().map(|remembered| remembered.guest_slots(address.as_deref())).unwrap_or_default())
+}
+
+/// Returns the flag's address, else the variable's, else the remembered one, else that of `conclave dev`.
+pub(crate) fn choose_address(flag: Option<&str>, slot: Option<&Slot>) -> Result<String> {
+    match named_address(flag)? {
+        Some(address) => Ok(address),
+        None => pasted::address(Remembered::read()?.address(slot).unwrap_or(DEFAULT_ADDRESS)),
+    }
+}
+
+pub(crate) fn remedy_for_refused_key() -> String {
+    let replace = match variable(KEY_VARIABLE) {
+        Some(_) => format!("check {KEY_VARIABLE}, which takes precedence over the keychain"),
+        None => format!("run `{} login` with a valid key", command()),
+    };
+    format!("{replace}; {HOW_TO_GET_A_KEY}, and a guest needs a new invite")
+}
+
+pub(crate) async fn log_in(args: LoginArgs, address: Option<&str>) -> Result<()> {
+    let address = choose_address(address, None)?;
+    if !args.key.is_empty() {
+        return check_and_store(&Login { address, key: pasted::key(&args.key.join(" "))? }).await;
+    }
+    if let Some(key) = key_from_variable()? {
+        let login = Login { address, key };
+        let me = Api::new(&login)?.get("/me").await?;
+        remember(&login, &me)?;
+        print::line(&describe(&login, &me))?;
+        return print::line(&format!("The key comes from {KEY_VARIABLE} and was not stored."));
+    }
+    keychain::connect().map_err(|error| without_keychain(&error, &address))?;
+    check_and_store(&Login { key: ask_for_key(&address)?, address }).await
+}
+
+pub(crate) fn log_out(args: LogoutArgs, address: Option<&str>) -> Result<()> {
+    let slot = args.slot.as_ref();
+    let address = choose_address(address, slot)?;
+    Remembered::update(|remembered| remembered.remove(&address, slot))?;
+    let entry = Entry::for_key(&address, slot);
+    let was_stored = entry.delete().map_err(|error| {
+        anyhow!("{error:#}; no key was removed from the keychain. If the key is in {KEY_VARIABLE}, unset the variable")
+    })?;
+    if variable(KEY_VARIABLE).is_some() {
+        print::note(&format!("{KEY_VARIABLE} is still set, and its key is still used."));
+    }
+    if was_stored {
+        print::line(&format!("Removed the key of {entry}. The key stays valid until it expires or is revoked."))
+    } else {
+        print::line(&format!("The keychain has no key of {entry}."))
+    }
+}
+
+fn named_address(flag: Option<&str>) -> Result<Option<String>> {
+    match flag {
+        Some(flag) => pasted::address(flag).map(Some),
+        None => variable(ADDRESS_VARIABLE).map(|text| pasted::address(&text).context(ADDRESS_VARIABLE)).transpose(),
+    }
+}
+
+/// Looks for a guest's key even if the slot is not remembered, because an editor may start the bridge without the
+/// `XDG_CONFIG_HOME` that the user's shell has.
+fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
+    if let Some(key) = key_from_variable()? {
+        return Ok(Some(key));
+    }
+    let read = |slot| Entry::for_key(address, slot).read().map_err(|error| without_keychain(&error, address));
+    match read(slot)? {
+        None if slot.is_some() => read(None),
+        key => Ok(key),
+    }
+}
+
+fn key_from_variable() -> Result<Option<String>> {
+    variable(KEY_VARIABLE).map(|text| pasted::key(&text).context(KEY_VARIABLE)).transpose()
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.trim().is_empty())
+}
+
+fn without_keychain(error: &anyhow::Error, address: &str) -> anyhow::Error {
+    anyhow!(
+        "{error:#}\nremedy: without a keychain, set {KEY_VARIABLE} to the key and {ADDRESS_VARIABLE} to the gateway's \
+         address (now {address})"
+    )
+}
+
+/// Reads the key from the terminal without showing it, or reads one line of standard input if that is no terminal.
+fn ask_for_key(address: &str) -> Result<String> {
+    let input = std::io::stdin();
+    let mut line = String::new();
+    if input.is_terminal() {
+        line = rpassword::prompt_password(format!("Key for {address} (hidden): ")).context("cannot read the key")?;
+    } else {
+        input.lock().take(2 * pasted::MAX_KEY_BYTES as u64).read_line(&mut line).context("cannot read the key")?;
+    }
+    if line.trim().is_empty() {
+        bail!(
+            "no key was given; run `{} login` and paste the key, or set {KEY_VARIABLE}; {HOW_TO_GET_A_KEY}",
+            command()
+        );
+    }
+    pasted::key(&line)
+}
+
+/// Asks the gateway whose key this is, and keeps the key in the keychain.
+async fn check_and_store(login: &Login) -> Result<()> {
+    let me = Api::new(login)?.get("/me").await?;
+    let entry = Entry::for_key(&login.address, guest_slot(&me)?.as_ref());
+    entry
+        .write(&login.key)
+        .map_err(|error| without_keychain(&error.context("the key is valid, but was not stored"), &login.address))?;
+    remember(login, &me)?;
+    if key_from_variable().ok().flatten().is_some_and(|key| key != login.key) {
+        print::note(&format!("{KEY_VARIABLE} holds another key, which is used until you unset the variable."));
+    }
+    print::line(&describe(login, &me))
+}
+
+fn remember(login: &Login, me: &Value) -> Result<()> {
+    let slot = guest_slot(me)?;
+    Remembered::update(|remembered| remembered.add(&login.address, slot.as_ref()))
+}
+
+/// Returns the slot that an answer of `/me` names, which only a guest has.
+fn guest_slot(me: &Value) -> Result<Option<Slot>> {
+    me["meshwork"].as_str().zip(me["agent"].as_str()).map(|(mesh, agent)| Slot::new(mesh, agent)).transpose()
+}
+
+fn describe(login: &Login, me: &Value) -> String {
+    let [account, name, project] = ["account", "name", "project"].map(|field| print::cell(&me[field]));
+    let expiry = me["expires"].as_str().map(|time| format!(" The key expires at {time}.")).unwrap_or_default();
+    format!("Logged in at {} as {name} ({account}, project {project}).{expiry}", login.address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn debug_output_omits_the_key() {
+        let login = Login { address: DEFAULT_ADDRESS.to_owned(), key: "secret".to_owned() };
+        assert!(!format!("{login:?}").contains("secret"));
+    }
+}

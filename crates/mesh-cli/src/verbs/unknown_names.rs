@@ -1,0 +1,62 @@
+//! Answers a mistyped name of a meshwork or an agent with the names that exist.
+
+use anyhow::{Result, anyhow};
+use serde_json::Value;
+
+use super::{elements, projects};
+use crate::api::{Api, Refusal};
+
+/// Least similarity, from 0 to 1, at which a name is suggested. clap uses the same value for verbs.
+const MIN_SIMILARITY: f64 = 0.7;
+const MAX_LISTED_NAMES: usize = 20;
+
+/// Passes `answer` on. If the gateway refused because `mesh` or one of `agents` is unknown, adds the real names.
+pub(super) async fn explain(answer: Result<Value>, api: &Api, mesh: &str, agents: &[&str]) -> Result<Value> {
+    let Err(error) = answer else { return answer };
+    if error.downcast_ref::<Refusal>().is_some_and(|refusal| matches!(refusal.status, 400 | 403 | 404))
+        && let Ok(list) = api.get("/meshworks").await
+        && let Some(hint) = hint(elements(&list["meshworks"]), mesh, agents)
+    {
+        return Err(anyhow!("{error:#}\n{hint}"));
+    }
+    Err(error)
+}
+
+fn hint(meshworks: &[Value], mesh: &str, agents: &[&str]) -> Option<String> {
+    let Some(meshwork) = meshworks.iter().find(|meshwork| meshwork["name"] == mesh) else {
+        let names: Vec<&str> = meshworks.iter().filter_map(|meshwork| meshwork["name"].as_str()).collect();
+        return Some(suggest("meshworks", mesh, &names));
+    };
+    let names = projects::agent_names(meshwork);
+    agents.iter().find(|agent| !names.contains(agent)).map(|agent| suggest("agents", agent, &names))
+}
+
+fn suggest(kind: &str, typed: &str, names: &[&str]) -> String {
+    let list = match names.len() {
+        0 => return format!("There are no {kind} yet; `{} go AGENT` creates one.", crate::command()),
+        1..=MAX_LISTED_NAMES => format!("The {kind} are: {}.", names.join(", ")),
+        _ => format!("`{} projects` lists the {kind}.", crate::command()),
+    };
+    let scored = names.iter().map(|name| (strsim::jaro(typed, name), name));
+    match scored.filter(|(score, _)| *score > MIN_SIMILARITY).max_by(|a, b| a.0.total_cmp(&b.0)) {
+        Some((_, nearest)) => format!("Did you mean {nearest}? {list}"),
+        None => list,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn unknown_name_is_answered_with_the_nearest_and_the_real_ones() {
+        let meshworks = [json!({"name": "shop", "agents": ["backend", "lead"]}), json!({"name": "blog"})];
+        let hint = |mesh, agent| hint(&meshworks, mesh, &[agent]);
+        assert_eq!(hint("shpo", "lead").unwrap(), "Did you mean shop? The meshworks are: shop, blog.");
+        assert_eq!(hint("shop", "bakend").unwrap(), "Did you mean backend? The agents are: backend, lead.");
+        assert_eq!(hint("shop", "zzz").unwrap(), "The agents are: backend, lead.");
+        assert_eq!(hint("shop", "lead"), None);
+    }
+}
