@@ -1,11 +1,12 @@
 //! Runs cargo with the same settings for every task.
 //!
 //! Invariant: all tasks use one profile, one target directory, one package selection ([`SELECTION`]) and one pair of C
-//! and C++ compilers. If a task changed any of these settings, cargo would rebuild RocksDB. Two builds are exempt,
+//! and C++ compilers. If a task changed any of these settings, cargo would rebuild RocksDB. Three builds are exempt,
 //! because they compile no C++:
 //!
 //! - The simulation has its own settings ([`Cargo::simulation`]).
 //! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison`]).
+//! - `package-mesh` selects one package, and may build for another platform ([`crate::pack_mesh`]).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -212,6 +213,13 @@ impl Cargo {
         let artifacts = Cargo::artifacts(command, "conclave without RocksDB")?;
         self.remember()?;
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
+    }
+
+    /// Runs a build command that [`Cargo::command`] returned, and returns the path of the binary `name`.
+    pub fn built_binary(&self, build: Command, name: &str) -> Result<PathBuf> {
+        let artifacts = Cargo::artifacts(build, name)?;
+        self.remember()?;
+        artifacts.binary(name).map(Path::to_owned).with_context(|| format!("the build made no binary `{name}`"))
     }
 
     /// Builds the binary `conclave` from the checkout at `source` into the folder `output`, and returns the binary's

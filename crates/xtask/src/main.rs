@@ -17,6 +17,7 @@ mod leash;
 mod links;
 mod long_run;
 mod mutations;
+mod pack_mesh;
 mod pack_release;
 mod packages;
 mod page;
@@ -71,7 +72,9 @@ cargo xtask <task>
   bench sustained [work] [--long]
                         send batches for minutes and report the longest call; `bench nats sustained` compares with NATS
   bench everything      run all benchmarks; about three hours
-  package               build, then make a release archive and a Debian package
+  package               build, then make a release archive, a Debian package and the archive of `conclave-mesh`
+  package-mesh [--target TRIPLE]
+                        build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
   page                  rebuild the web page that `dev` serves; needs Node
   released              build version 0.1.0 once, for the upgrade tests
   setup                 install the tools for building, checking and testing; other tasks install what they need
@@ -120,6 +123,7 @@ fn run() -> Result<ExitCode> {
             None => bench(&prepared(Purpose::Build)?, &rest),
         },
         "package" => pack_release::run(&prepared(Purpose::Build)?),
+        "package-mesh" => pack_mesh::run(&prepared(Purpose::Trial)?, &rest),
         "page" => page::run(&Cargo::find()?),
         "released" => released::run(&prepared(Purpose::Build)?),
         "setup" => install_programs(&prepared(Purpose::Faults)?),

@@ -1,4 +1,5 @@
-//! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package.
+//! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package. It also
+//! makes the archive of `conclave-mesh` for this machine ([`pack_mesh`]).
 //!
 //! A packaging script defines what the archive and the package contain. The `quickstart` test suite runs the same
 //! script.
@@ -9,24 +10,26 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cargo::Cargo;
 use crate::long_run::printed;
+use crate::pack_mesh;
 
 const SCRIPT: &str = "deploy/package/build.sh";
 
-/// Builds the archive and the Debian package, and prints their paths.
+/// Builds the archives and the Debian package, and prints their paths.
 pub fn run(cargo: &Cargo) -> Result<ExitCode> {
     let product = cargo.build_conclave_binary()?;
-    let target = target()?;
+    let target = host_target()?;
     let folder = cargo.packages();
     std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
     let mut script = Command::new("sh");
-    script.arg(cargo.root().join(SCRIPT)).arg(product).arg(target).arg(folder).stdin(Stdio::null());
+    script.arg(cargo.root().join(SCRIPT)).arg(product).arg(&target).arg(folder).stdin(Stdio::null());
     let status = script.status().context("cannot run sh")?;
     ensure!(status.success(), "{SCRIPT} failed: {status}; it needs dpkg, as Debian has it, and binutils");
+    pack_mesh::pack(cargo, &cargo.build_binary(pack_mesh::BINARY)?, &target)?;
     Ok(ExitCode::SUCCESS)
 }
 
 /// Returns this machine's target triple, such as `x86_64-unknown-linux-gnu`.
-fn target() -> Result<String> {
+pub fn host_target() -> Result<String> {
     let version = printed(Command::new("rustc").arg("-vV"))?;
     let target = version.lines().find_map(|line| line.strip_prefix("host: "));
     Ok(target.context("rustc does not name this machine")?.to_owned())
