@@ -11,6 +11,7 @@ pub mod examples;
 pub mod faults;
 pub mod ledger;
 pub mod member;
+pub mod mesh;
 pub mod node;
 pub mod process;
 pub mod progress;

@@ -1,0 +1,62 @@
+//! A small client of a gateway's MCP endpoint and management API, and keys for it.
+
+mod answer;
+mod window;
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use conclave_workload::patience::eventually;
+
+pub use self::answer::{Answer, Events};
+pub use self::window::{NEWEST_PROTOCOL, Window};
+use crate::cluster::{CLUSTER_TOKEN, Cluster, Gateway};
+
+/// Starts a cluster whose gateway ends a claim `claim_ttl` after the last sign of life of its holder. Add further
+/// gateways with [`start_extra_gateway`], because they do not inherit the setting.
+pub async fn start_cluster(hosts: usize, shards: u16, claim_ttl: Duration) -> Result<Cluster> {
+    Cluster::start_with(hosts, shards, &[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", &seconds(claim_ttl))]).await
+}
+
+/// Starts one more gateway with `--mesh-claim-ttl`.
+pub fn start_extra_gateway(cluster: &Cluster, claim_ttl: Duration) -> Result<Gateway> {
+    cluster.start_extra_gateway_with_flags(&["--mesh-claim-ttl".to_owned(), seconds(claim_ttl)])
+}
+
+/// Creates a key with the scope `mesh` for the account `name`, and waits until the cluster's own gateway serves it.
+///
+/// # Panics
+///
+/// Panics if the cluster is not ready in time.
+pub async fn account_key(cluster: &Cluster, name: &str) -> String {
+    match try_account_key(cluster, name).await {
+        Ok(key) => key,
+        Err(error) => panic!("no key for the account {name}: {error:#}\n{}", cluster.last_lines(20)),
+    }
+}
+
+/// Waits until the gateway at `address` accepts an account's key and can list its meshworks. That needs feature level 2
+/// and a leader for every shard.
+pub async fn wait_until_served(address: &str, key: &str) -> Result<()> {
+    let account = Window::new(address, key);
+    eventually("a gateway that serves meshworks", || async {
+        let answer = account.get("/meshworks").await?;
+        ensure!(answer.status == 200, "{answer:?}");
+        Ok(())
+    })
+    .await
+}
+
+async fn try_account_key(cluster: &Cluster, name: &str) -> Result<String> {
+    let hosts: Vec<&str> = (0..cluster.hosts()).map(|host| cluster.host_address(host)).collect();
+    let hosts = hosts.join(",");
+    let command = ["token", "create", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN];
+    let command = [&command[..], &["--name", name, "--scope", "mesh"]].concat();
+    let key = eventually("a token", || async { Ok(cluster.run(&command)?.trim().to_owned()) }).await?;
+    wait_until_served(&cluster.address(), &key).await?;
+    Ok(key)
+}
+
+fn seconds(duration: Duration) -> String {
+    format!("{}s", duration.as_secs())
+}

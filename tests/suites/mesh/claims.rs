@@ -1,0 +1,96 @@
+//! Claims and windows that end, or stay, when the claim time to live has passed.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use conclave_tests::claims::within;
+use conclave_tests::mesh::Window;
+use conclave_workload::patience::{POLL, eventually};
+use serde_json::{Value, json};
+
+use crate::fixture::{Fixture, until_status};
+
+const CLAIM_TTL: Duration = Duration::from_secs(2);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn claim_ends_without_signs_of_life_and_stays_during_a_wait() -> Result<()> {
+    let fixture = Fixture::with_claim_ttl(CLAIM_TTL).await?;
+    // Both checks mostly wait for time to pass, so they run side by side.
+    let (ending, staying) = tokio::join!(
+        within(Box::pin(task_fails_after_three_ended_claims_and_late_reports_change_nothing(&fixture))),
+        within(Box::pin(long_wait_keeps_window_and_claim(&fixture))),
+    );
+    fixture.finish([("claims that end", ending), ("a long wait", staying)])
+}
+
+async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fixture: &Fixture) -> Result<()> {
+    let [observer, alice, bob, carol] = fixture.team("ending", ["observer", "alice", "bob", "carol"]).await?;
+    let observer = fixture.on_second_gateway(&observer);
+    observer.call("add_task", json!({"title": "too hard"})).await?;
+    let late_report = json!({"task": "t1", "report": "too late"});
+
+    claim(&alice, 1).await?;
+    until_task_is(&observer, "open").await?;
+    alice.refused("done", late_report.clone(), "claim_lost").await?;
+
+    claim(&bob, 2).await?;
+    alice.refused("done", late_report.clone(), "claim_lost").await?;
+    until_task_is(&observer, "open").await?;
+
+    claim(&carol, 3).await?;
+    until_task_is(&observer, "failed").await?;
+    carol.refused("done", late_report, "claim_lost").await?;
+    alice.refused("claim_task", json!({"task": "t1"}), "task_closed").await?;
+    let task = task(&observer).await?;
+    ensure!(task["state"] == "failed" && task["report"] != "too late", "{task}");
+
+    // Bob's window has been silent for longer than a claim lasts, so a new window needs no `take_over`.
+    fixture.window("ending", "bob").call("status", json!({})).await.map(drop)
+}
+
+async fn long_wait_keeps_window_and_claim(fixture: &Fixture) -> Result<()> {
+    let [observer, alice] = fixture.team("staying", ["observer", "alice"]).await?;
+    let observer = fixture.on_second_gateway(&observer);
+    let second_window = fixture.on_second_gateway(&fixture.window("staying", "alice"));
+    observer.call("add_task", json!({"title": "takes long"})).await?;
+    claim(&alice, 1).await?;
+
+    let answer = tokio::select! {
+        answer = alice.call("wait", json!({"seconds": 3 * CLAIM_TTL.as_secs()})) => answer?,
+        Err(error) = poll_until_claim_or_window_is_lost(&observer, &second_window) => return Err(error),
+    };
+    ensure!(answer["timed_out"] == true, "{answer}");
+    let done = alice.call("done", json!({"task": "t1", "report": "finished"})).await?;
+    ensure!(done["task"]["state"] == "done" && done["task"]["attempt"] == 1, "{done}");
+    until_status(&second_window, |status| status == "offline").await
+}
+
+async fn poll_until_claim_or_window_is_lost(observer: &Window, second_window: &Window) -> Result<()> {
+    let mut polls = tokio::time::interval(4 * POLL);
+    loop {
+        polls.tick().await;
+        let task = task(observer).await?;
+        ensure!(task["state"] == "claimed" && task["holder"] == "alice", "the claim ended: {task}");
+        second_window.refused("status", json!({}), "agent_live_elsewhere").await?;
+    }
+}
+
+async fn claim(window: &Window, attempt: u32) -> Result<()> {
+    let claimed = window.call("claim_task", json!({"task": "t1"})).await?;
+    ensure!(claimed["task"]["attempt"] == attempt, "expected attempt {attempt}: {claimed}");
+    Ok(())
+}
+
+async fn until_task_is(observer: &Window, state: &str) -> Result<()> {
+    eventually(&format!("a task that is {state}"), || async {
+        let task = task(observer).await?;
+        ensure!(task["state"] == state, "{task}");
+        Ok(())
+    })
+    .await
+}
+
+/// Returns the only task of the meshwork.
+async fn task(observer: &Window) -> Result<Value> {
+    Ok(observer.call("tasks", json!({"state": "all"})).await?["tasks"][0].clone())
+}

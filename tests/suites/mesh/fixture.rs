@@ -1,0 +1,190 @@
+//! A cluster with two gateways and an account, and the steps that many checks share.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use conclave_tests::cluster::{Cluster, Gateway};
+use conclave_tests::mesh::{self, Answer, Window};
+use conclave_workload::patience::eventually;
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+/// Time allowed for what must happen at once. It is far below the length of the waits that the checks open.
+pub const AT_ONCE: Duration = Duration::from_secs(5);
+/// Length of a wait that must end for another reason than its time.
+pub const LONG_WAIT_SECONDS: u32 = 45;
+
+pub struct Fixture {
+    pub cluster: Cluster,
+    second_gateway: Gateway,
+    /// The key of the account that owns the meshworks.
+    pub key: String,
+    /// The account without a slot, on the first gateway.
+    pub owner: Window,
+}
+
+impl Fixture {
+    /// Starts a cluster in which no claim ends during a test.
+    pub async fn start() -> Result<Fixture> {
+        Fixture::with_claim_ttl(Duration::from_secs(30 * 60)).await
+    }
+
+    pub async fn with_claim_ttl(claim_ttl: Duration) -> Result<Fixture> {
+        let cluster = mesh::start_cluster(1, 2, claim_ttl).await?;
+        let second_gateway = mesh::start_extra_gateway(&cluster, claim_ttl)?;
+        let key = mesh::account_key(&cluster, "owner").await;
+        mesh::wait_until_served(&second_gateway.address, &key).await?;
+        let owner = Window::new(&cluster.address(), &key);
+        Ok(Fixture { cluster, second_gateway, key, owner })
+    }
+
+    /// Creates a meshwork, and returns a window on the first gateway for each of its agents.
+    pub async fn team<const N: usize>(&self, mesh: &str, agents: [&str; N]) -> Result<[Window; N]> {
+        self.owner.create_meshwork(mesh, &agents).await?;
+        Ok(agents.map(|agent| self.window(mesh, agent)))
+    }
+
+    /// Returns a new window of an agent on the first gateway.
+    pub fn window(&self, mesh: &str, agent: &str) -> Window {
+        Window::of_agent(&self.cluster.address(), &self.key, mesh, agent)
+    }
+
+    /// Returns the same window as a client of the second gateway.
+    pub fn on_second_gateway(&self, window: &Window) -> Window {
+        window.through(&self.second_gateway.address)
+    }
+
+    /// Fails if a check has failed or a process has panicked.
+    pub fn finish(&self, outcomes: impl IntoIterator<Item = (&'static str, Result<()>)>) -> Result<()> {
+        let describe = |(check, outcome): (&str, Result<()>)| outcome.err().map(|error| format!("{check}: {error:#}"));
+        let mut failures: Vec<String> = outcomes.into_iter().filter_map(describe).collect();
+        failures.extend(self.cluster.panics());
+        ensure!(failures.is_empty(), "{}\n{}", failures.join("\n"), self.cluster.last_lines(20));
+        Ok(())
+    }
+}
+
+/// A call of `meshcode_wait` that is in progress. Dropping it closes the call's connection.
+pub struct OpenWait(JoinHandle<Result<Answer>>);
+
+impl OpenWait {
+    /// Starts a long wait, and returns when the board shows that the agent waits.
+    pub async fn begin(window: &Window) -> Result<OpenWait> {
+        let wait = OpenWait::start(window, 1);
+        until_status(window, |status| status == "waiting").await?;
+        Ok(wait)
+    }
+
+    /// Starts a long wait with this JSON-RPC id.
+    pub fn start(window: &Window, id: u64) -> OpenWait {
+        let window = window.clone();
+        let params = json!({"name": "meshcode_wait", "arguments": {"seconds": LONG_WAIT_SECONDS}});
+        OpenWait(tokio::spawn(async move { window.rpc(Some(id), "tools/call", params).await }))
+    }
+
+    /// Returns the HTTP answer, which must come at once.
+    pub async fn end(mut self) -> Result<Answer> {
+        timeout(AT_ONCE, &mut self.0).await.context("the wait is still open")??
+    }
+
+    /// Returns the tool's answer, which must come at once.
+    pub async fn answer(self) -> Result<Value> {
+        match self.end().await?.tool_outcome()? {
+            Ok(answer) => Ok(answer),
+            Err(error) => bail!("the wait failed: {error}"),
+        }
+    }
+
+    /// Fails unless the wait ends at once with this tool error.
+    pub async fn ends_with_error(self, code: &str) -> Result<()> {
+        let outcome = self.end().await?.tool_outcome()?;
+        ensure!(outcome.as_ref().is_err_and(|error| error["error"] == code), "expected {code}, got {outcome:?}");
+        Ok(())
+    }
+}
+
+impl Drop for OpenWait {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Polls the board until the status of the window's agent is as wanted. Polling is no sign of life of the agent.
+pub async fn until_status(window: &Window, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
+    let me = window.call("whoami", json!({})).await?;
+    let path = format!("/meshworks/{}/board", text(&me["meshwork"])?);
+    eventually("the wanted status", || async {
+        let board = window.get(&path).await?.expect_status(200)?;
+        let agent = list(&board["agents"]).iter().find(|agent| agent["name"] == me["agent"]);
+        ensure!(is_wanted(text(&agent.context("the agent is not on the board")?["status"])?), "{board}");
+        Ok(())
+    })
+    .await
+}
+
+/// Calls a tool again for as long as the tool answers `unavailable`.
+pub async fn call_until_available(window: &Window, tool: &str, arguments: Value) -> Result<Result<Value, Value>> {
+    eventually("an answer other than `unavailable`", || async {
+        let outcome = window.try_call(tool, arguments.clone()).await?;
+        ensure!(!outcome.as_ref().is_err_and(|error| error["error"] == "unavailable"), "{outcome:?}");
+        Ok(outcome)
+    })
+    .await
+}
+
+pub async fn send(from: &Window, to: &str, text: &str) -> Result<Value> {
+    from.call("send", json!({"to": to, "text": text})).await
+}
+
+/// Waits for `count` messages and confirms them. Fails if the agent has more.
+pub async fn receive(window: &Window, count: usize) -> Result<Vec<Value>> {
+    let mut messages = Vec::new();
+    let mut after = json!(0);
+    loop {
+        let is_complete = messages.len() >= count;
+        let seconds = if is_complete { 0 } else { LONG_WAIT_SECONDS };
+        let answer = window.call("wait", json!({"after": after, "seconds": seconds})).await?;
+        let given = list(&answer["messages"]);
+        ensure!(is_complete || !given.is_empty(), "only {} of {count} messages came", messages.len());
+        messages.extend_from_slice(given);
+        ensure!(messages.len() <= count, "more than {count} messages came: {:?}", texts(&messages));
+        if is_complete {
+            return Ok(messages);
+        }
+        after = answer["after"].clone();
+    }
+}
+
+/// Waits for messages with exactly these texts, and confirms them.
+pub async fn expect_messages(window: &Window, expected: &[impl AsRef<str>]) -> Result<()> {
+    let expected: Vec<&str> = expected.iter().map(AsRef::as_ref).collect();
+    let messages = receive(window, expected.len()).await?;
+    ensure!(texts(&messages) == expected, "expected {expected:?}, got {:?}", texts(&messages));
+    Ok(())
+}
+
+/// Reads all pages of the messages that an agent sent or was sent, and returns the messages oldest first.
+pub async fn history(window: &Window) -> Result<Vec<Value>> {
+    let mut messages = Vec::new();
+    let mut arguments = json!({"limit": 100});
+    loop {
+        let page = window.call("read", arguments.clone()).await?;
+        messages = [list(&page["messages"]), &messages].concat();
+        let Some(before) = page.get("before") else { return Ok(messages) };
+        arguments["before"] = before.clone();
+    }
+}
+
+pub fn texts(messages: &[Value]) -> Vec<&str> {
+    messages.iter().map(|message| message["text"].as_str().unwrap_or_default()).collect()
+}
+
+/// Returns the elements of a JSON array. Any other value counts as empty.
+pub fn list(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub fn text(value: &Value) -> Result<&str> {
+    value.as_str().with_context(|| format!("{value} is not text"))
+}

@@ -1,0 +1,128 @@
+//! The largest meshwork, the longest texts, and the fullest inbox.
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::mesh::Window;
+use serde_json::{Value, json};
+
+use crate::fixture::{Fixture, OpenWait, expect_messages, history, list, send, text, texts};
+
+const MAX_AGENTS: usize = 200;
+const MAX_ANSWER_BYTES: usize = 64 << 10;
+const MAX_UNCONFIRMED: usize = 1_000;
+const HISTORY: usize = 1_000;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn meshwork_at_its_limits_works_and_keeps_answers_small() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    run_checks!(
+        &fixture,
+        [
+            broadcast_reaches_200_agents_and_the_next_agent_is_refused,
+            answers_with_the_longest_messages_stay_below_64_kib,
+            answers_with_the_longest_notes_and_tasks_stay_below_64_kib,
+            full_inbox_refuses_messages_and_history_keeps_the_newest,
+        ]
+    )
+}
+
+async fn broadcast_reaches_200_agents_and_the_next_agent_is_refused(fixture: &Fixture) -> Result<()> {
+    let [alice] = fixture.team("largest", ["alice"]).await?;
+    let others: Vec<String> = (1..MAX_AGENTS).map(|number| format!("agent-{number:057}")).collect();
+    for name in &others {
+        alice.call("add_agent", json!({"name": name, "role": "\"".repeat(1024)})).await?;
+    }
+    alice.refused("add_agent", json!({"name": "one-more", "role": "waits"}), "limit_reached").await?;
+
+    let wait = OpenWait::begin(&fixture.on_second_gateway(&fixture.window("largest", &others[0]))).await?;
+    let sent = send(&alice, "*", "stand-up").await?;
+    ensure!(list(&sent["to"]).len() == others.len(), "{sent}");
+    let answer = wait.answer().await?;
+    ensure!(texts(list(&answer["messages"])) == ["stand-up"], "{answer}");
+    for name in &others[1..] {
+        let agent = fixture.owner.get(&format!("/meshworks/largest/agents/{name}")).await?.expect_status(200)?;
+        ensure!(agent["unread"] == 1, "{name} has {} unread messages", agent["unread"]);
+    }
+    small_answer(&alice, "status", json!({})).await.map(drop)
+}
+
+async fn answers_with_the_longest_messages_stay_below_64_kib(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("long-messages", ["alice", "bob"]).await?;
+    let mut sent = Vec::new();
+    for text in texts_of(32 << 10) {
+        sent.push(send(&alice, "bob", &text).await?["id"].clone());
+    }
+    let mut given = Vec::new();
+    let mut after = json!(0);
+    while given.len() < sent.len() {
+        let answer = small_answer(&bob, "wait", json!({"after": after, "seconds": 0})).await?;
+        let messages = list(&answer["messages"]);
+        ensure!(!messages.is_empty(), "only {given:?} of {sent:?} came");
+        given.extend(messages.iter().map(|message| message["id"].clone()));
+        ensure!((answer["more"] == true) == (given.len() < sent.len()), "`more` is wrong after {given:?}");
+        after = answer["after"].clone();
+    }
+    ensure!(given == sent, "{given:?} came instead of {sent:?}");
+
+    let page = small_answer(&bob, "read", json!({"limit": 100})).await?;
+    ensure!(!list(&page["messages"]).is_empty() && page.get("before").is_some(), "`read` gives no way to go on");
+    ensure!(history(&bob).await?.len() == sent.len(), "the pages of `read` leave out a message");
+    Ok(())
+}
+
+async fn answers_with_the_longest_notes_and_tasks_stay_below_64_kib(fixture: &Fixture) -> Result<()> {
+    let [alice] = fixture.team("long-notes", ["alice"]).await?;
+    let notes = [texts_of(10_240), texts_of(10_240)].concat();
+    for (number, note) in notes.iter().enumerate() {
+        let key = format!("note-{number}");
+        alice.call("remember", json!({"key": key, "value": note})).await?;
+        let recalled = small_answer(&alice, "recall", json!({"key": key})).await?;
+        ensure!(recalled["value"] == *note, "{key} has changed");
+    }
+    let recalled = small_answer(&alice, "recall", json!({})).await?;
+    let shown = recalled["memories"].as_object().context("no memories")?.len();
+    ensure!(shown + list(&recalled["omitted"]).len() == notes.len(), "notes are neither shown nor named as omitted");
+
+    for (detail, report) in texts_of(16 << 10).into_iter().zip(texts_of(4 << 10)) {
+        let added = small_answer(&alice, "add_task", json!({"title": "long", "detail": detail})).await?;
+        let id = &added["task"]["id"];
+        small_answer(&alice, "claim_task", json!({"task": id})).await?;
+        small_answer(&alice, "done", json!({"task": id, "report": report, "state": "working"})).await?;
+    }
+    let tasks = small_answer(&alice, "tasks", json!({})).await?;
+    ensure!(!list(&tasks["tasks"]).is_empty(), "no task is listed");
+    Ok(())
+}
+
+async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixture) -> Result<()> {
+    let [alice, bob, carol] = fixture.team("busy", ["alice", "bob", "carol"]).await?;
+    send(&alice, "carol", "old and unconfirmed").await?;
+    let sent: Vec<String> = (0..1_200).map(|number| format!("message {number}")).collect();
+    for batch in sent.chunks(MAX_UNCONFIRMED) {
+        for text in batch {
+            send(&alice, "bob", text).await?;
+        }
+        if batch.len() == MAX_UNCONFIRMED {
+            alice.refused("send", json!({"to": "bob", "text": "one too many"}), "inbox_full").await?;
+        }
+        expect_messages(&fixture.on_second_gateway(&bob), batch).await?;
+    }
+    let kept = history(&bob).await?;
+    let kept = texts(&kept);
+    ensure!(kept == sent[sent.len() - HISTORY..], "history has {} messages, from {:?}", kept.len(), kept.first());
+    expect_messages(&carol, &["old and unconfirmed"]).await
+}
+
+/// Returns texts of this many bytes: two that JSON leaves as they are, and three that JSON or UTF-8 makes longer than
+/// their number of characters.
+fn texts_of(bytes: usize) -> Vec<String> {
+    ["x", "y", "\"", "ü", "🙂"].map(|character| character.repeat(bytes / character.len())).to_vec()
+}
+
+/// Calls a tool, and checks the size of the text that the editor gives to the model.
+async fn small_answer(window: &Window, tool: &str, arguments: Value) -> Result<Value> {
+    let mut response = window.raw_call(tool, arguments).await?.expect_status(200)?;
+    let shown = text(&response["result"]["content"][0]["text"])?;
+    ensure!(response["result"]["isError"] != true, "{tool} was refused: {shown:.500}");
+    ensure!(shown.len() < MAX_ANSWER_BYTES, "the answer of {tool} has {} bytes", shown.len());
+    Ok(response["result"]["structuredContent"].take())
+}

@@ -1,0 +1,20 @@
+//! Tests of the MCP endpoint on real processes with two gateways: bad input, limits, and failures.
+//!
+//! The checks of one test share a cluster, and each check has a meshwork of its own.
+
+/// Runs the checks one after the other, and fails with the errors of all checks that failed.
+macro_rules! run_checks {
+    ($fixture:expr, [$($check:ident),+ $(,)?]) => {{
+        let outcomes = [$((stringify!($check), conclave_tests::claims::within(Box::pin($check($fixture))).await)),+];
+        $fixture.finish(outcomes)
+    }};
+}
+
+mod bad_input;
+mod claims;
+mod failures;
+mod fixture;
+mod keys;
+mod limits;
+mod repeats;
+mod waits;

@@ -1,0 +1,106 @@
+//! Calls that are sent again, mostly through the other gateway.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use futures::future::try_join_all;
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::fixture::{Fixture, call_until_available, expect_messages, list, send};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    run_checks!(
+        &fixture,
+        [
+            same_words_are_one_message_until_the_agent_sends_or_is_given_another,
+            same_words_are_one_task,
+            same_key_on_both_gateways_at_once_is_one_message,
+            send_cut_off_by_a_dying_editor_and_repeated_arrives_once,
+            repeated_call_header_claims_one_task,
+            repeated_call_header_does_not_undo_a_later_write,
+        ]
+    )
+}
+
+async fn same_words_are_one_message_until_the_agent_sends_or_is_given_another(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("same-words", ["alice", "bob"]).await?;
+    let first = send(&alice, "bob", "yes").await?;
+    let second = send(&fixture.on_second_gateway(&alice), "bob", "yes").await?;
+    ensure!(second["id"] == first["id"] && second["duplicate"] == true, "{first}, then {second}");
+
+    send(&bob, "alice", "and the tests?").await?;
+    expect_messages(&alice, &["and the tests?"]).await?;
+    for text in ["yes", "no", "yes"] {
+        let sent = send(&alice, "bob", text).await?;
+        ensure!(sent["duplicate"] == false, "{text}: {sent}");
+    }
+    expect_messages(&bob, &["yes", "yes", "no", "yes"]).await
+}
+
+async fn same_words_are_one_task(fixture: &Fixture) -> Result<()> {
+    let [alice] = fixture.team("same-task", ["alice"]).await?;
+    let first = alice.call("add_task", json!({"title": "test"})).await?;
+    let second = fixture.on_second_gateway(&alice).call("add_task", json!({"title": "test"})).await?;
+    ensure!(second["task"]["id"] == first["task"]["id"] && second["duplicate"] == true, "{first}, then {second}");
+    let tasks = alice.call("tasks", json!({})).await?;
+    ensure!(list(&tasks["tasks"]).len() == 1, "{tasks}");
+    Ok(())
+}
+
+async fn same_key_on_both_gateways_at_once_is_one_message(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("same-key", ["alice", "bob"]).await?;
+    let windows = [fixture.on_second_gateway(&alice), alice];
+    let message = json!({"to": "bob", "text": "deploy", "key": "k"});
+    let calls = (0..6).map(|number| call_until_available(&windows[number % 2], "send", message.clone()));
+    let outcomes = try_join_all(calls).await?;
+    let ids: Vec<Option<u64>> = outcomes.iter().map(|outcome| outcome.as_ref().ok()?["id"].as_u64()).collect();
+    ensure!(ids.iter().all(|id| id.is_some() && *id == ids[0]), "{outcomes:?}");
+    expect_messages(&bob, &["deploy"]).await
+}
+
+async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("cut-off", ["alice", "bob"]).await?;
+    let texts: Vec<String> = (0..12).map(|number| format!("message {number}")).collect();
+    for (lifetime_ms, text) in (0..).zip(&texts) {
+        let message = json!({"to": "bob", "text": text, "key": text});
+        // The editor dies at a different point of each call. The outcome does not matter, because it is never read.
+        let _ = timeout(Duration::from_millis(lifetime_ms), alice.raw_call("send", message.clone())).await;
+        fixture.on_second_gateway(&alice).call("send", message).await?;
+    }
+    expect_messages(&bob, &texts).await
+}
+
+async fn repeated_call_header_claims_one_task(fixture: &Fixture) -> Result<()> {
+    let [alice] = fixture.team("repeated-claim", ["alice"]).await?;
+    for title in ["first", "second"] {
+        alice.call("add_task", json!({"title": title})).await?;
+    }
+    let call = alice.with_header("conclave-call", "call-1");
+    for window in [call.clone(), fixture.on_second_gateway(&call)] {
+        let claimed = window.call("claim_task", json!({})).await?;
+        ensure!(claimed["task"]["id"] == "t1" && claimed["task"]["attempt"] == 1, "{claimed}");
+    }
+    let open = alice.call("tasks", json!({"state": "open"})).await?;
+    ensure!(list(&open["tasks"]).len() == 1, "{open}");
+    let next = alice.with_header("conclave-call", "call-2").call("claim_task", json!({})).await?;
+    ensure!(next["task"]["id"] == "t2", "{next}");
+    Ok(())
+}
+
+async fn repeated_call_header_does_not_undo_a_later_write(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("repeated-write", ["alice", "bob"]).await?;
+    let call = alice.with_header("conclave-call", "call-1");
+    let write = json!({"key": "plan", "value": "by alice"});
+    let first = call.call("scratchpad_set", write.clone()).await?;
+    // The same value from another agent is another call.
+    let later = json!({"key": "plan", "value": "by bob"});
+    bob.with_header("conclave-call", "call-1").call("scratchpad_set", later).await?;
+    let second = fixture.on_second_gateway(&call).call("scratchpad_set", write).await?;
+    ensure!(second["version"] == first["version"], "{first}, then {second}");
+    let entry = alice.call("scratchpad_get", json!({"key": "plan"})).await?;
+    ensure!(entry["value"] == "by bob", "{entry}");
+    Ok(())
+}

@@ -1,0 +1,136 @@
+//! The ways in which a wait ends, the confirmation of messages, and the stream of events.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::mesh::Events;
+use http::Method;
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::fixture::{AT_ONCE, Fixture, OpenWait, expect_messages, list, send, texts, until_status};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_way_of_ending_a_wait_loses_a_message() -> Result<()> {
+    let fixture = Fixture::start().await?;
+    run_checks!(
+        &fixture,
+        [
+            cancellation_through_another_gateway_ends_the_wait,
+            newer_wait_on_either_gateway_supersedes_the_older_one,
+            take_over_ends_the_wait_of_the_other_window,
+            editor_that_dies_during_a_wait_gets_its_messages_later,
+            message_given_twice_no_longer_ends_a_wait,
+            after_beyond_the_given_messages_confirms_nothing_unseen,
+            events_resume_after_a_revision_and_go_on_live,
+        ]
+    )
+}
+
+async fn cancellation_through_another_gateway_ends_the_wait(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("cancelled", ["alice", "bob"]).await?;
+    let bob = bob.with_protocol("2025-06-18");
+    let wait = OpenWait::start(&bob, 77);
+    until_status(&bob, |status| status == "waiting").await?;
+    let cancellation = json!({"requestId": 77});
+    fixture.on_second_gateway(&bob).rpc(None, "notifications/cancelled", cancellation).await?.expect_status(202)?;
+    // MCP leaves open whether a cancelled request is answered, so only the end of the HTTP response counts.
+    wait.end().await?;
+    until_status(&bob, |status| status != "waiting").await?;
+    send(&alice, "bob", "still there?").await?;
+    expect_messages(&bob, &["still there?"]).await
+}
+
+async fn newer_wait_on_either_gateway_supersedes_the_older_one(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("superseded", ["alice", "bob"]).await?;
+    let mut wait = OpenWait::begin(&bob).await?;
+    for (id, window) in [(2, bob.clone()), (3, fixture.on_second_gateway(&bob))] {
+        let older = std::mem::replace(&mut wait, OpenWait::start(&window, id));
+        let answer = older.answer().await.with_context(|| format!("after wait {id} began"))?;
+        ensure!(answer["superseded"] == true && list(&answer["messages"]).is_empty(), "{answer}");
+    }
+    send(&alice, "bob", "for the newest wait").await?;
+    let answer = wait.answer().await?;
+    ensure!(texts(list(&answer["messages"])) == ["for the newest wait"], "{answer}");
+    Ok(())
+}
+
+async fn take_over_ends_the_wait_of_the_other_window(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("taken-over", ["alice", "bob"]).await?;
+    let bob = bob.with_header("conclave-client", "first-editor");
+    let wait = OpenWait::begin(&bob).await?;
+    let successor = fixture.on_second_gateway(&fixture.window("taken-over", "bob"));
+    let taken = successor.call("take_over", json!({})).await?;
+    ensure!(taken["taken_from"]["client"] == "first-editor", "{taken}");
+    wait.ends_with_error("agent_live_elsewhere").await?;
+    send(&alice, "bob", "for the new window").await?;
+    bob.refused("wait", json!({"seconds": 0}), "agent_live_elsewhere").await?;
+    expect_messages(&successor, &["for the new window"]).await
+}
+
+async fn editor_that_dies_during_a_wait_gets_its_messages_later(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("dying", ["alice", "bob"]).await?;
+    drop(OpenWait::begin(&bob).await?);
+    until_status(&bob, |status| status != "waiting").await?;
+    // This time the editor dies while the answer is on its way.
+    let wait = OpenWait::begin(&bob).await?;
+    send(&alice, "bob", "never read").await?;
+    drop(wait);
+    let restarted = fixture.on_second_gateway(&fixture.window("dying", "bob"));
+    restarted.call("take_over", json!({})).await?;
+    expect_messages(&restarted, &["never read"]).await
+}
+
+async fn message_given_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("spinning", ["alice", "bob"]).await?;
+    send(&alice, "bob", "old").await?;
+    OpenWait::start(&bob, 1).answer().await?;
+    let second = OpenWait::start(&fixture.on_second_gateway(&bob), 2).answer().await?;
+    ensure!(second["messages"][0]["again"] == true, "{second}");
+
+    let begun = Instant::now();
+    let third = bob.call("wait", json!({"seconds": 1})).await?;
+    ensure!(begun.elapsed() > Duration::from_millis(900), "the wait ended after {:?}", begun.elapsed());
+    ensure!(third["timed_out"] == true && texts(list(&third["messages"])) == ["old"], "{third}");
+
+    send(&alice, "bob", "new").await?;
+    let fourth = OpenWait::start(&bob, 4).answer().await?;
+    ensure!(texts(list(&fourth["messages"])) == ["old", "new"], "{fourth}");
+    Ok(())
+}
+
+async fn after_beyond_the_given_messages_confirms_nothing_unseen(fixture: &Fixture) -> Result<()> {
+    let [alice, bob] = fixture.team("beyond", ["alice", "bob"]).await?;
+    for text in ["one", "two"] {
+        send(&alice, "bob", text).await?;
+        let answer = bob.call("wait", json!({"after": 1_000_000, "seconds": 0})).await?;
+        ensure!(texts(list(&answer["messages"])) == [text], "{answer}");
+        ensure!(answer["after"].as_u64().is_some_and(|after| after < 1_000_000), "{answer}");
+    }
+    Ok(())
+}
+
+async fn events_resume_after_a_revision_and_go_on_live(fixture: &Fixture) -> Result<()> {
+    let [alice, _] = fixture.team("events", ["alice", "bob"]).await?;
+    let first = send(&alice, "bob", "already seen").await?;
+    send(&alice, "bob", "missed meanwhile").await?;
+    let path = format!("/mesh/v1/meshworks/events/events?after={}", first["id"]);
+    let response = fixture.on_second_gateway(&fixture.owner).open(Method::GET, &path, String::new()).await?;
+    ensure!(response.status() == 200, "{response:?}");
+    let mut events = Events::new(response);
+    let mut seen = read_until(&mut events, "missed meanwhile").await?;
+    send(&alice, "bob", "sent live").await?;
+    seen += &read_until(&mut events, "sent live").await?;
+    ensure!(!seen.contains("already seen"), "{seen}");
+    Ok(())
+}
+
+/// Reads events until one contains `words`, and returns the data of all these events.
+async fn read_until(events: &mut Events, words: &str) -> Result<String> {
+    let mut seen = String::new();
+    while !seen.contains(words) {
+        let event = timeout(AT_ONCE, events.next()).await.with_context(|| format!("no {words:?} in {seen}"))??;
+        seen += &event.context("the stream of events ended")?.1;
+    }
+    Ok(seen)
+}
