@@ -15,6 +15,7 @@ pub mod fan_out;
 pub mod host_status;
 pub mod idle;
 pub mod load;
+pub mod mesh;
 pub mod open_loop;
 pub mod plot;
 pub mod probe;

@@ -16,8 +16,8 @@ use conclave_bench::bench::Bench;
 use conclave_bench::fan_out::Lane;
 use conclave_bench::report::Row;
 use conclave_bench::{
-    RESULTS, availability, commit, curves, document, fan_out, idle, open_loop, receive, report, restart, send, stop,
-    summary, sustained, tls, waiting,
+    RESULTS, availability, commit, curves, document, fan_out, idle, mesh, open_loop, receive, report, restart, send,
+    stop, summary, sustained, tls, waiting,
 };
 
 const USAGE: &str = "\
@@ -41,6 +41,8 @@ cargo xtask bench [what]
   commit [cost] [typing]
              commits of 1, 8 and 64 writes beside single writes; commits into a document in which ten editors type
   tls        `send` at window 256 with and without TLS, in turns; the time to verify a token
+  mesh [--meshworks 1000] [--agents 10] [--seconds 30]
+             agents that wait over MCP on one gateway: its memory and processor, and the time to wake one of them
   sustained [work] [--long]
              eight clients that each send one batch at a time, for minutes, with a plot in bench/results; one work can be
              named, as 64KiBx8 or backlog; --long sends each for ten minutes, and one for an hour
@@ -72,7 +74,8 @@ async fn main() -> ExitCode {
 
 async fn run(what: &str) -> Result<()> {
     let known = ["all", "idle", "one", "open", "send", "receive", "echo", "paper", "broadcast", "follow"];
-    let apart = ["summary", "curves", "failover", "transfer", "restart", "waiting", "commit", "sustained", "tls"];
+    let apart =
+        ["summary", "curves", "failover", "transfer", "restart", "waiting", "commit", "sustained", "tls", "mesh"];
     if !known.contains(&what) && !apart.contains(&what) {
         bail!("there is no bench `{what}`\n\n{USAGE}");
     }
@@ -81,6 +84,9 @@ async fn run(what: &str) -> Result<()> {
     }
     if what == "commit" {
         return publish(what, &commit::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
+    }
+    if what == "mesh" {
+        return publish(what, &mesh::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?);
     }
     if what == "tls" {
         return publish(what, &tls::run().await?);

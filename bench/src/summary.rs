@@ -10,7 +10,7 @@ use crate::report::Row;
 
 /// Names and titles of the benchmarks in the summary, in order. Benchmarks that are part of `all`, such as `send`, have
 /// no entry of their own.
-const RUNS: [(&str, &str); 14] = [
+const RUNS: [(&str, &str); 15] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),
     ("nats", "Queues beside NATS JetStream"),
@@ -19,6 +19,7 @@ const RUNS: [(&str, &str); 14] = [
     ("etcd", "Key-value state beside etcd"),
     ("commit", "Commits"),
     ("tls", "TLS and token verification"),
+    ("mesh", "Agents that wait over MCP"),
     ("failover", "The leader's host is killed"),
     ("transfer", "The leader's host is stopped"),
     ("restart", "A host restarts"),

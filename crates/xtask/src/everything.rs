@@ -8,11 +8,12 @@ use anyhow::{Context, Result};
 use crate::bounded;
 
 /// All benchmarks in the order in which they run. Those that leave the machine's state unchanged come first.
-const RUNS: [&str; 14] = [
+const RUNS: [&str; 15] = [
     "all",
     "curves",
     "commit",
     "tls",
+    "mesh",
     "yjs",
     "nats",
     "nats sustained",

@@ -1,0 +1,164 @@
+//! Measures what agents that wait in `meshcode_wait` cost a gateway, and how fast one of them wakes.
+//!
+//! The measured gateway serves only the waits. Set-up and all sends go through a second gateway, so that memory which
+//! set-up has freed cannot hide the memory of the waits.
+
+mod options;
+mod waiters;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::mesh::{Window, account_key, wait_until_served};
+use futures::{StreamExt, TryStreamExt, stream};
+use hdrhistogram::Histogram;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use serde_json::json;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::options::Options;
+use self::waiters::Waiters;
+use crate::bench::Bench;
+use crate::report::{Row, Target};
+use crate::usage::{cpu_seconds, resident_mib};
+
+/// The agent of each meshwork that sends all messages.
+const SENDER: &str = "sender";
+/// The agent of each meshwork that never has a window.
+const OFFLINE: &str = "offline";
+const COMMITS_PER_SECOND: u32 = 100;
+const WAKE_SAMPLES: usize = 500;
+/// Number of meshworks that are set up at the same time, and the most sends in flight.
+const CONCURRENCY: usize = 32;
+/// Number of open files that a process needs besides the connections of the waits.
+const SPARE_FILES: u64 = 1_024;
+
+const MAX_KIB_PER_AGENT: f64 = 32.0;
+const MAX_CPU_PERCENT: f64 = 5.0;
+const MAX_WAKE_P99_MS: f64 = 50.0;
+
+pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
+    let options = Options::parse(arguments)?;
+    raise_open_files_limit(options.waiting_agents() as u64 + SPARE_FILES)?;
+    let bench = Bench::start().await?;
+    let gateway = bench.cluster.gateway_pid().context("the gateway does not run")?;
+    let second_gateway = bench.cluster.start_extra_gateway()?;
+    let key = account_key(&bench.cluster, "bench").await;
+    wait_until_served(&second_gateway.address, &key).await?;
+    let owner = Window::new(&second_gateway.address, &key);
+
+    announce(&format!("creating {} meshworks", options.meshworks));
+    let creations = stream::iter(0..options.meshworks).map(|mesh| create_meshwork(&owner, mesh, options.agents));
+    let senders: Vec<Window> = creations.buffered(CONCURRENCY).try_collect().await?;
+
+    announce(&format!("opening {} waits", options.waiting_agents()));
+    let before_mib = resident_mib(gateway)?;
+    let mut waiters = Waiters::open(&bench.cluster.address(), &key, &owner, &options).await?;
+    let opened_mib = resident_mib(gateway)?;
+
+    announce(&format!("{} s without commits", options.length.as_secs()));
+    let idle = CpuMeter::begin(gateway)?;
+    sleep(options.length).await;
+    let idle_percent = idle.percent()?;
+
+    announce(&format!("{} s with {COMMITS_PER_SECOND} commits a second", options.length.as_secs()));
+    let loaded = CpuMeter::begin(gateway)?;
+    let rate = send_to_offline_agents(&senders, options.commits()).await?;
+    let loaded_percent = loaded.percent()?;
+    let loaded_mib = resident_mib(gateway)?;
+    waiters.ensure_all_still_wait()?;
+
+    announce(&format!("waking {WAKE_SAMPLES} agents"));
+    let wake_us = wake_agents(&senders, &mut waiters, options.agents).await?;
+
+    let config = format!("agents={}x{}", options.meshworks, options.agents);
+    let kib_per_agent = (opened_mib.max(loaded_mib) - before_mib) * 1024.0 / options.waiting_agents() as f64;
+    let seconds = options.length.as_secs();
+    let wake_p99_ms = wake_us.value_at_quantile(0.99) as f64 / 1_000.0;
+    Ok(vec![
+        Row::new("gateway memory per waiting agent", &config, kib_per_agent, "KiB")
+            .detail(format!("{before_mib:.0} MiB before, {opened_mib:.0} with the waits, {loaded_mib:.0} after load"))
+            .target(Target::AtMost(MAX_KIB_PER_AGENT)),
+        Row::new("gateway CPU, no commits", &config, idle_percent, "% core").detail(format!("{seconds} s")),
+        Row::new("gateway CPU, commits for other agents", &config, loaded_percent, "% core")
+            .detail(format!("{seconds} s; {rate:.0} sends a second"))
+            .target(Target::AtMost(MAX_CPU_PERCENT)),
+        Row::new("p99 from send to the end of the wait", &config, wake_p99_ms, "ms")
+            .latency(&wake_us)
+            .detail(format!("{WAKE_SAMPLES} samples"))
+            .target(Target::AtMost(MAX_WAKE_P99_MS)),
+    ])
+}
+
+/// Raises the limit of this process to its maximum. The gateways inherit the limit.
+fn raise_open_files_limit(needed: u64) -> Result<()> {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let is_enough = maximum.is_none_or(|maximum| maximum >= needed);
+    ensure!(is_enough, "the run needs {needed} open files; raise `ulimit -Hn`, or use fewer --meshworks");
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).context("cannot raise the limit of open files")
+}
+
+/// Creates a meshwork with its agents, and returns the live window of its sender.
+async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> Result<Window> {
+    let waiting: Vec<String> = (0..waiting_agents).map(agent_name).collect();
+    let agents: Vec<&str> = waiting.iter().map(String::as_str).chain([SENDER, OFFLINE]).collect();
+    owner.create_meshwork(&mesh_name(mesh), &agents).await?;
+    let sender = owner.with_slot(&mesh_name(mesh), SENDER);
+    sender.call("tasks", json!({})).await?;
+    Ok(sender)
+}
+
+/// Sends messages at a fixed rate, to each meshwork in turn. Returns the rate that was reached.
+async fn send_to_offline_agents(senders: &[Window], count: u32) -> Result<f64> {
+    let start = Instant::now();
+    let sends = stream::iter((0..count).zip(senders.iter().cycle())).map(|(number, sender)| async move {
+        sleep_until(start + Duration::from_secs(1) * number / COMMITS_PER_SECOND).await;
+        sender.call("send", json!({"to": OFFLINE, "text": format!("message {number}")})).await.map(drop)
+    });
+    sends.buffer_unordered(CONCURRENCY).try_collect::<()>().await?;
+    Ok(f64::from(count) / start.elapsed().as_secs_f64())
+}
+
+/// Sends to one waiting agent at a time, and records the time until that agent has the answer of its wait.
+async fn wake_agents(senders: &[Window], waiters: &mut Waiters, agents: usize) -> Result<Histogram<u64>> {
+    let mut wake_us = Histogram::new(3)?;
+    for (sample, sender) in (0..WAKE_SAMPLES).zip(senders.iter().cycle()) {
+        let message = json!({"to": agent_name(sample % agents), "text": format!("wake {sample}")});
+        let begun = Instant::now();
+        sender.call("send", message).await?;
+        let woken = waiters.next_wake().await?;
+        wake_us.record(woken.duration_since(begun).as_micros() as u64)?;
+    }
+    Ok(wake_us)
+}
+
+/// A reading of a process's CPU time, to be compared with a later reading.
+struct CpuMeter {
+    pid: u32,
+    begun: Instant,
+    cpu_seconds: f64,
+}
+
+impl CpuMeter {
+    fn begin(pid: u32) -> Result<CpuMeter> {
+        Ok(CpuMeter { pid, begun: Instant::now(), cpu_seconds: cpu_seconds(pid)? })
+    }
+
+    /// Returns the share of one core that the process has used since the reading.
+    fn percent(&self) -> Result<f64> {
+        Ok((cpu_seconds(self.pid)? - self.cpu_seconds) / self.begun.elapsed().as_secs_f64() * 100.0)
+    }
+}
+
+fn mesh_name(number: usize) -> String {
+    format!("team-{number}")
+}
+
+fn agent_name(number: usize) -> String {
+    format!("agent-{number}")
+}
+
+#[expect(clippy::print_stdout, reason = "a run of minutes shows its progress")]
+fn announce(step: &str) {
+    println!("== {step}");
+}
