@@ -1,0 +1,190 @@
+//! Sends single HTTP requests to `/mcp` in the name of one window.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use bytes::Bytes;
+use http::{Method, Response, StatusCode};
+use http_body_util::Full;
+use hyper::body::Incoming;
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::{sleep, timeout};
+
+use super::failure::Failure;
+use super::request::Request;
+use super::stdio::start_thread;
+use crate::api::{Api, random_id};
+use crate::headers::{client_name, host_name};
+use crate::login;
+use crate::slot::Slot;
+
+/// Longest request that a gateway accepts. The gateway may close the connection on a longer request, which would look
+/// like an outage, so the bridge checks the limit itself.
+const MAX_REQUEST_BYTES: usize = 1 << 20;
+/// Time limit for a ping or a cancellation.
+const NOTIFY_WITHIN: Duration = Duration::from_secs(10);
+/// Number of attempts to free the window, and the pause between two attempts.
+const FREE_ATTEMPTS: usize = 3;
+const FREE_PAUSE: Duration = Duration::from_millis(200);
+
+pub(super) struct Gateway {
+    pub(super) hold: Duration,
+    /// The version that `initialize` agreed on. Stays empty for an editor of the stateless version.
+    pub(super) negotiated_version: RefCell<Option<String>>,
+    /// True while the editor knows only the stand-in tool of [`Failure::response_to`].
+    pub(super) has_stand_in_tools: Cell<bool>,
+    slot: Slot,
+    address: Option<String>,
+    /// Random name of this window.
+    window: String,
+    host: String,
+    editor: RefCell<String>,
+    /// Number of call ids handed out.
+    calls: Cell<u64>,
+    /// Client with the key. Empty until the first request, and after the gateway has refused the key, so that a new
+    /// login takes effect without a restart of the editor.
+    api: RefCell<Option<Api>>,
+    /// Held while the key is read, so that concurrent calls do not each open a keychain dialog.
+    reading_key: Mutex<()>,
+}
+
+impl Gateway {
+    pub(super) fn new(slot: Slot, hold: Duration, address: Option<&str>) -> Result<Gateway> {
+        Ok(Gateway {
+            hold,
+            negotiated_version: RefCell::default(),
+            has_stand_in_tools: Cell::new(false),
+            slot,
+            address: address.map(str::to_owned),
+            window: random_id()?,
+            host: host_name(),
+            editor: RefCell::new("editor".to_owned()),
+            calls: Cell::new(0),
+            api: RefCell::default(),
+            reading_key: Mutex::new(()),
+        })
+    }
+
+    /// Remembers the editor's name, if the request states it.
+    pub(super) fn note_editor(&self, request: &Request) {
+        if let Some(name) = request.editor_name() {
+            self.editor.replace(name.to_owned());
+        }
+    }
+
+    /// Returns a value for `Conclave-Call` that no other call of any window has.
+    pub(super) fn new_call_id(&self) -> String {
+        self.calls.set(self.calls.get() + 1);
+        format!("{}-{}", self.window, self.calls.get())
+    }
+
+    /// Returns the client with the key, and reads the key first if necessary.
+    pub(super) async fn find_api(&self) -> Result<Api> {
+        let _reading = self.reading_key.lock().await;
+        if let Some(api) = self.known_api() {
+            return Ok(api);
+        }
+        let (tx, rx) = oneshot::channel();
+        let address = self.address.clone();
+        let slot = self.slot.clone();
+        // The keychain blocks for as long as it shows a dialog.
+        start_thread("keychain", move || drop(tx.send(login::find(address.as_deref(), Some(&slot)))))?;
+        let api = Api::new(&rx.await.context("reading the keychain failed")??)?;
+        self.api.replace(Some(api.clone()));
+        Ok(api)
+    }
+
+    /// Sends a request of the editor once, and returns when the response begins. Has no time limit.
+    pub(super) async fn post(
+        &self,
+        api: &Api,
+        request: &Request,
+        call_id: &str,
+    ) -> Result<Response<Incoming>, Failure> {
+        let body = request.body();
+        if body.len() > MAX_REQUEST_BYTES {
+            let message = format!("The request has {} bytes; send at most {MAX_REQUEST_BYTES}.", body.len());
+            return Err(Failure::new("message_too_long", message));
+        }
+        let mut headers = request.mcp_headers(self.negotiated_version.borrow().as_deref());
+        if request.is_tool_call() {
+            headers.push(("conclave-call", call_id.to_owned()));
+        }
+        let response = self.send(api, Method::POST, headers, body).await;
+        let response = response.map_err(|error| Failure::unavailable(&format!("{error:#}")))?;
+        if response.status() == StatusCode::UNAUTHORIZED {
+            self.api.replace(None);
+        }
+        Ok(response)
+    }
+
+    /// Tells the gateway that a request is cancelled. In the stateless version, closing the response has said so.
+    pub(super) async fn cancel(&self, request: &Request) {
+        if request.own_version().is_none() {
+            let params = json!({"requestId": request.id()});
+            self.notify(&json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params})).await;
+        }
+    }
+
+    /// Renews the window's lease and claims. Returns true if the gateway accepted the ping.
+    pub(super) async fn ping(&self) -> bool {
+        self.notify(&json!({"jsonrpc": "2.0", "id": self.new_call_id(), "method": "ping"})).await
+    }
+
+    /// Frees the agent for other windows, if this window is the live one.
+    pub(super) async fn free_window(&self) {
+        let Some(api) = self.known_api() else { return };
+        for _ in 0..FREE_ATTEMPTS {
+            match self.send(&api, Method::DELETE, Vec::new(), String::new()).await {
+                Ok(response) if !response.status().is_server_error() => return,
+                _ => sleep(FREE_PAUSE).await,
+            }
+        }
+    }
+
+    /// Sends a message of the bridge itself once. Never opens the keychain. Returns true on success.
+    async fn notify(&self, message: &Value) -> bool {
+        let Some(api) = self.known_api() else { return false };
+        let version = self.negotiated_version.borrow().clone();
+        let headers = version.map(|version| ("mcp-protocol-version", version)).into_iter().collect();
+        let exchange = async {
+            let response = self.send(&api, Method::POST, headers, message.to_string()).await.ok()?;
+            let status = response.status();
+            // Read to the end, because closing the response early could cancel the work.
+            super::call::read_body(response.into_body()).await.ok()?;
+            Some(status.is_success())
+        };
+        timeout(NOTIFY_WITHIN, exchange).await == Ok(Some(true))
+    }
+
+    async fn send(
+        &self,
+        api: &Api,
+        method: Method,
+        headers: Vec<(&'static str, String)>,
+        body: String,
+    ) -> Result<Response<Incoming>> {
+        let query = form_urlencoded::Serializer::new(String::new())
+            .append_pair("mesh", &self.slot.mesh)
+            .append_pair("agent", &self.slot.agent)
+            .append_pair("hold", &self.hold.as_secs().to_string())
+            .finish();
+        let client = client_name(&self.editor.borrow(), &self.host);
+        let mut request = api
+            .request(method, &format!("/mcp?{query}"))
+            .header("content-type", "application/json")
+            .header("accept", "application/json, text/event-stream")
+            .header("conclave-window", &self.window)
+            .header("conclave-client", client);
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        api.send(request.body(Full::new(Bytes::from(body)))?).await
+    }
+
+    fn known_api(&self) -> Option<Api> {
+        self.api.borrow().clone()
+    }
+}

@@ -1,0 +1,85 @@
+//! `hook`: the Stop hook of Claude Code, which refuses the end of a turn once if the agent has unread messages.
+//!
+//! The hook lets the turn end after any error, because a broken hook must not trap the user's editor.
+
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::time::timeout;
+
+use crate::api::Api;
+use crate::login;
+use crate::workspace::Workspace;
+
+/// Longest input that is read. The input contains the model's last message.
+const MAX_INPUT_BYTES: u64 = 16 << 20;
+/// Time limit for the gateway's answer. The user waits this long at the end of each turn during an outage.
+const ANSWER_WITHIN: Duration = Duration::from_secs(5);
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct HookArgs {}
+
+/// The fields of the hook's input that matter here.
+#[derive(Debug, Deserialize)]
+struct StopEvent {
+    /// The session's current folder, which may be below the workspace or outside of it.
+    cwd: Option<PathBuf>,
+    /// True if the turn continues only because a Stop hook has refused its end before.
+    #[serde(default)]
+    stop_hook_active: bool,
+}
+
+pub(crate) async fn run(_args: HookArgs, address: Option<&str>) -> Result<()> {
+    let _ = match decide(address).await {
+        Ok(Some(decision)) => writeln!(std::io::stdout(), "{decision}"),
+        Ok(None) => Ok(()),
+        Err(error) => writeln!(std::io::stderr(), "cannot check for unread messages: {error:#}"),
+    };
+    Ok(())
+}
+
+/// Returns the decision to print, or `None` if the turn may end.
+async fn decide(address: Option<&str>) -> Result<Option<Value>> {
+    let event: StopEvent = serde_json::from_reader(std::io::stdin().lock().take(MAX_INPUT_BYTES))
+        .context("standard input is not the JSON of a Stop hook")?;
+    if event.stop_hook_active {
+        return Ok(None);
+    }
+    // The folder in which the editor started comes first, because that folder's configuration chose the agent.
+    let project = std::env::var_os("CLAUDE_PROJECT_DIR").map(PathBuf::from);
+    let current = event.cwd.or_else(|| std::env::current_dir().ok());
+    let mut folders = project.as_deref().into_iter().chain(current.as_deref().into_iter().flat_map(Path::ancestors));
+    let Some(workspace) = folders.find_map(|folder| Workspace::read(folder).transpose()).transpose()? else {
+        return Ok(None);
+    };
+    let slot = &workspace.slot;
+    let api = Api::new(&login::find(address.or(Some(&workspace.address)), Some(slot))?)?;
+    let path = format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent);
+    let agent = timeout(ANSWER_WITHIN, api.get(&path)).await.context("the gateway did not answer in time")??;
+    Ok(decision_for(&agent))
+}
+
+fn decision_for(agent: &Value) -> Option<Value> {
+    let unread = agent["unread"].as_u64().filter(|unread| *unread > 0)?;
+    let noun = if unread == 1 { "message" } else { "messages" };
+    let reason = format!("You have {unread} unread {noun} from your team. Call meshcode_wait before you stop.");
+    Some(json!({"decision": "block", "reason": reason}))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn end_of_turn_is_refused_only_with_unread_messages() {
+        assert_eq!(decision_for(&json!({"unread": 0})), None);
+        assert_eq!(decision_for(&json!({})), None);
+        let decision = decision_for(&json!({"unread": 2})).unwrap();
+        assert_eq!(decision["decision"], "block");
+        assert!(decision["reason"].as_str().unwrap().contains("2 unread messages"));
+    }
+}
