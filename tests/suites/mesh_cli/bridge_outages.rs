@@ -1,0 +1,112 @@
+//! Tests that an editor does not notice short outages of the gateway, and can read about long ones.
+
+use anyhow::Result;
+use conclave_tests::cluster::{Cluster, binary, free_address};
+use conclave_tests::mesh::{NEWEST_PROTOCOL, Window, wait_until_served};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL, send_signal};
+use crate::relay::Relay;
+use crate::user::{User, assert_contains, cluster_and_owner, texts};
+
+#[tokio::test]
+async fn bridge_hides_gateway_restarts_and_lost_answers() -> Result<()> {
+    let (mut cluster, owner) = cluster_and_owner().await?;
+    waits_outlast_a_killed_and_a_stopped_gateway(&mut cluster, &owner).await?;
+    send_to_a_dying_gateway_arrives_once(&mut cluster, &owner).await?;
+    call_whose_answer_is_lost_is_repeated(&owner).await?;
+    editor_that_starts_without_a_gateway_gets_its_tools_later(&owner).await?;
+    assert_eq!(cluster.panics(), Vec::<String>::new());
+    Ok(())
+}
+
+async fn waits_outlast_a_killed_and_a_stopped_gateway(cluster: &mut Cluster, owner: &User) -> Result<()> {
+    let mut waits = Vec::new();
+    for (mesh, protocol) in [("wait-old", OLD_PROTOCOL), ("wait-new", NEWEST_PROTOCOL)] {
+        owner.create_team(mesh).await?;
+        let command = owner.mesh(&["serve", &format!("{mesh}/bob"), "--hold", "600"])?;
+        let mut bob = BridgeProcess::start(command, protocol).await?;
+        let wait = bob.begin_call("wait", json!({})).await?;
+        owner.until_bob_waits(mesh).await?;
+        waits.push((mesh, bob, wait));
+    }
+    cluster.restart_gateway()?;
+    for (mesh, ..) in &waits {
+        owner.until_bob_waits(mesh).await?;
+    }
+    cluster.restart_gateway_with_binary(&binary()?).await?;
+    wait_until_served(&owner.address, &owner.key).await?;
+
+    for (mesh, mut bob, wait) in waits {
+        let alice = Window::of_agent(&owner.address, &owner.key, mesh, "alice");
+        alice.call("send", json!({"to": "bob", "text": "after two restarts"})).await?;
+        let answer = bob.answer(wait).await?;
+        assert_eq!(texts(&answer), ["after two restarts"], "{answer}");
+        let progress: Vec<f64> = bob.skipped.iter().filter_map(|sent| sent["params"]["progress"].as_f64()).collect();
+        assert!(!progress.is_empty() && progress.is_sorted_by(|earlier, later| earlier < later), "{progress:?}");
+        bob.close().await?;
+    }
+    Ok(())
+}
+
+async fn send_to_a_dying_gateway_arrives_once(cluster: &mut Cluster, owner: &User) -> Result<()> {
+    owner.create_team("send").await?;
+    let mut bob = BridgeProcess::of_bob(owner, "send", NEWEST_PROTOCOL).await?;
+    // The paused gateway cannot answer before it is killed.
+    send_signal(cluster.gateway_pid(), Signal::STOP)?;
+    let send = bob.begin_call("send", json!({"to": "alice", "text": "once"})).await?;
+    // The bridge answers a ping itself, so the answer proves that the bridge has read the call.
+    bob.request("ping", json!({})).await?;
+    cluster.restart_gateway()?;
+    let sent = bob.answer(send).await?;
+    assert_eq!(sent["ok"], true, "{sent}");
+    assert_eq!(texts(&bob.call("read", json!({})).await?), ["once"]);
+    bob.close().await
+}
+
+async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
+    let alice = owner.create_team("lost").await?;
+    let relay = Relay::start(&free_address()?, &owner.address).await?;
+    let user = User::new(&relay.address, &owner.key)?;
+    let mut bob = BridgeProcess::of_bob(&user, "lost", NEWEST_PROTOCOL).await?;
+
+    relay.cut_once_at("\"result\"");
+    let sent = bob.call("send", json!({"to": "alice", "text": "once"})).await?;
+    let requests = relay.take_requests();
+    let call_ids: Vec<&str> = requests.lines().filter(|line| line.starts_with("conclave-call:")).collect();
+    assert!(call_ids.len() >= 2 && call_ids.iter().all(|id| *id == call_ids[0]), "{call_ids:?}");
+    let heard = alice.call("wait", json!({})).await?;
+    assert_eq!(texts(&heard), ["once"]);
+    assert_eq!(heard["messages"][0]["id"], sent["id"]);
+
+    alice.call("send", json!({"to": "bob", "text": "not lost"})).await?;
+    relay.cut_once_at("\"result\"");
+    assert_eq!(texts(&bob.call("wait", json!({})).await?), ["not lost"]);
+    // The repeated wait asks only for the time that is left of the default hold.
+    let requests = relay.take_requests();
+    let seconds =
+        requests.rsplit_once("\"seconds\":").and_then(|(_, rest)| rest.split('}').next()?.parse::<u64>().ok());
+    assert!(seconds.is_some_and(|seconds| seconds < 50), "{seconds:?}");
+    bob.close().await
+}
+
+async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User) -> Result<()> {
+    owner.create_team("late").await?;
+    let listen = free_address()?;
+    let user = User::new(&format!("http://{listen}"), &owner.key)?;
+    // The short hold shortens the time for which the bridge retries.
+    let mut bob = BridgeProcess::start(user.mesh(&["serve", "late/bob", "--hold", "1"])?, OLD_PROTOCOL).await?;
+    assert_eq!(bob.handshake["capabilities"]["tools"]["listChanged"], true);
+    assert_contains(&bob.handshake["instructions"].to_string(), &["unavailable", "mesh doctor"]);
+    let list = bob.request("tools/list", json!({})).await?;
+    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(1), "{list}");
+    assert_eq!(bob.call("whoami", json!({})).await?["error"], "unavailable");
+
+    let _relay = Relay::start(&listen, &owner.address).await?;
+    assert_eq!(bob.call("whoami", json!({})).await?["agent"], "bob");
+    bob.next_matching(|message| message["method"] == "notifications/tools/list_changed").await?;
+    let list = bob.request("tools/list", json!({})).await?;
+    assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(20), "{list}");
+    bob.close().await
+}

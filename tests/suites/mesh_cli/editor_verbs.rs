@@ -1,0 +1,121 @@
+//! Tests the verbs that start an editor or that an editor starts: `run`, `doctor`, `hook` and `headers`.
+
+use std::os::unix::fs::PermissionsExt;
+
+use anyhow::{Context, Result};
+use conclave_tests::cluster::binary;
+use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
+use serde_json::{Value, json};
+
+use crate::bridge_process::{BridgeProcess, EDITOR_NAME};
+use crate::user::{User, assert_contains, cluster_and_owner, finish};
+
+#[tokio::test]
+async fn run_doctor_hook_and_headers_work_with_an_editor() -> Result<()> {
+    let (cluster, owner) = cluster_and_owner().await?;
+    let new_machine = || User::new(&owner.address, &owner.key);
+    run_starts_the_editor_unless_the_agent_is_live(&new_machine()?).await?;
+    doctor_reports_a_broken_file_and_a_wrong_key(new_machine()?).await?;
+    hook_blocks_once_for_unread_messages_and_never_for_errors(new_machine()?).await?;
+    headers_name_one_window_for_each_editor_process(&owner).await?;
+    assert_eq!(cluster.panics(), Vec::<String>::new());
+    Ok(())
+}
+
+async fn run_starts_the_editor_unless_the_agent_is_live(user: &User) -> Result<()> {
+    user.create_team("launch").await?;
+    let editor = user.programs().join("claude");
+    std::fs::write(&editor, "#!/bin/sh\n{ pwd; echo \"$@\"; } > \"$HOME/started\"\n")?;
+    std::fs::set_permissions(&editor, std::fs::Permissions::from_mode(0o755))?;
+    let started = user.home().join("started");
+    let run = ["run", "bob", "--mesh", "launch"];
+
+    let mut bob = BridgeProcess::of_bob(user, "launch", NEWEST_PROTOCOL).await?;
+    assert_eq!(bob.call("status", json!({})).await?["ok"], true);
+    let refused = user.try_run(&run).await?;
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert_contains(&refused.stderr, &[EDITOR_NAME, "--take-over"]);
+    assert!(!started.exists());
+    bob.close().await?;
+
+    user.run(&run).await?;
+    assert_contains(&std::fs::read_to_string(started)?, &["/conclave/launch-bob\n", "--mcp-config"]);
+    assert_contains(&std::fs::read_to_string(user.home().join("conclave/launch-bob/.mcp.json"))?, &["launch/bob"]);
+    Ok(())
+}
+
+async fn doctor_reports_a_broken_file_and_a_wrong_key(mut user: User) -> Result<()> {
+    user.create_team("clinic").await?;
+    user.run(&["setup", "clinic", "bob", "--editor", "cursor", "--yes"]).await?;
+    assert_contains(&user.run(&["doctor"]).await?, &["olivia", "clinic"]);
+
+    let file = user.home().join("conclave/clinic-bob/.cursor/mcp.json");
+    let healthy = std::fs::read(&file)?;
+    std::fs::write(&file, "{ broken")?;
+    let outcome = user.try_run(&["doctor"]).await?;
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    assert_contains(&format!("{outcome:?}"), &["mcp.json"]);
+
+    std::fs::write(&file, healthy)?;
+    user.key = "mc_wrong".to_owned();
+    let outcome = user.try_run(&["doctor"]).await?;
+    assert_eq!(outcome.code, Some(1), "{outcome:?}");
+    Ok(())
+}
+
+async fn hook_blocks_once_for_unread_messages_and_never_for_errors(mut user: User) -> Result<()> {
+    let alice = user.create_team("hooked").await?;
+    user.run(&["setup", "hooked", "bob", "--editor", "claude-code", "--yes"]).await?;
+    let below_workspace = user.home().join("conclave/hooked-bob/src");
+    std::fs::create_dir(&below_workspace)?;
+    let first_stop = json!({"hook_event_name": "Stop", "cwd": below_workspace, "stop_hook_active": false}).to_string();
+    assert_eq!(hook(&user, &first_stop).await?, "");
+
+    alice.call("send", json!({"to": "bob", "text": "one more thing"})).await?;
+    let decision: Value = serde_json::from_str(&hook(&user, &first_stop).await?)?;
+    assert_eq!(decision["decision"], "block");
+    assert_contains(&decision["reason"].to_string(), &["1 unread message", "meshcode_wait"]);
+
+    let second_stop = json!({"cwd": below_workspace, "stop_hook_active": true}).to_string();
+    let outside = json!({"cwd": user.home()}).to_string();
+    for input in [second_stop.as_str(), outside.as_str(), "not JSON"] {
+        assert_eq!(hook(&user, input).await?, "", "{input}");
+    }
+    user.key = "mc_wrong".to_owned();
+    assert_eq!(hook(&user, &first_stop).await?, "");
+    Ok(())
+}
+
+/// Runs the hook, which must always exit with 0, and returns its standard output.
+async fn hook(user: &User, input: &str) -> Result<String> {
+    let outcome = finish(user.mesh(&["hook"])?, input).await?;
+    assert_eq!(outcome.code, Some(0), "{outcome:?}");
+    Ok(outcome.stdout)
+}
+
+async fn headers_name_one_window_for_each_editor_process(user: &User) -> Result<()> {
+    user.create_team("direct").await?;
+    // A link under another name turns a shell into a stand-in for a second editor. This process is the first editor.
+    let second_editor = user.programs().join("second-editor");
+    std::os::unix::fs::symlink("/bin/sh", &second_editor)?;
+    let mut answers = Vec::new();
+    for parent in ["/bin/sh".into(), "/bin/sh".into(), second_editor] {
+        let mut command = user.command(parent);
+        // The second command keeps the shell alive as the helper's parent.
+        command.args(["-c", "\"$0\" mesh headers direct/bob; exit $?"]).arg(binary()?);
+        let outcome = finish(command, "").await?;
+        assert_eq!(outcome.code, Some(0), "{}", outcome.stderr);
+        answers.push(serde_json::from_str::<Value>(&outcome.stdout)?);
+    }
+    assert_eq!(answers[0]["Conclave-Window"], answers[1]["Conclave-Window"]);
+    assert_ne!(answers[0]["Conclave-Window"], answers[2]["Conclave-Window"]);
+
+    let header = |name: &str| answers[0][name].as_str().with_context(|| format!("no header {name}"));
+    let window = Window::of_agent(&user.address, "", "direct", "bob")
+        .with_header("authorization", header("Authorization")?)
+        .with_header("conclave-window", header("Conclave-Window")?)
+        .with_header("conclave-client", header("Conclave-Client")?);
+    window.call("status", json!({})).await?;
+    assert_contains(&user.bob("direct").await?["client"].to_string(), &["claude-code on "]);
+    Ok(())
+}

@@ -1,0 +1,12 @@
+//! Runs `conclave mesh …` as users and editors do, against real clusters.
+//!
+//! Each test starts one cluster and runs several checks on it. Each check has a meshwork of its own.
+
+mod bridge;
+mod bridge_outages;
+mod bridge_process;
+mod editor_verbs;
+mod relay;
+mod setup;
+mod user;
+mod verbs;

@@ -1,0 +1,122 @@
+//! Tests the verbs with which an owner and a guest manage and watch a meshwork.
+
+use anyhow::{Context, Result};
+use conclave_tests::cluster::free_address;
+use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
+use serde_json::{Value, json};
+
+use crate::bridge_process::BridgeProcess;
+use crate::user::{User, assert_contains, cluster_and_owner, texts};
+
+#[tokio::test]
+async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()> {
+    let (cluster, owner) = cluster_and_owner().await?;
+    send_and_read_make_no_window_live_and_confirm_nothing(&owner).await?;
+    board_projects_and_status_show_the_team(&owner).await?;
+    guest_works_until_the_owner_revokes_the_key(&owner).await?;
+    revoked_invite_cannot_be_used(&owner).await?;
+    assert_eq!(cluster.panics(), Vec::<String>::new());
+    Ok(())
+}
+
+#[tokio::test]
+async fn mistyped_verb_is_answered_with_the_nearest_and_exit_code_2() -> Result<()> {
+    // No request is sent, so the address needs no server.
+    let user = User::new(&format!("http://{}", free_address()?), "")?;
+    for (typed, meant) in [("bord", "board"), ("stauts", "status"), ("revoke-memebr", "revoke-member")] {
+        let outcome = user.try_run(&[typed]).await?;
+        assert_eq!(outcome.code, Some(2), "{outcome:?}");
+        assert_contains(&outcome.stderr, &[&format!("'{meant}'")]);
+    }
+    for arguments in [&["serve", "no-agent"][..], &["serve", "a/b", "--hold", "3601"][..]] {
+        assert_eq!(user.try_run(arguments).await?.code, Some(2), "{arguments:?}");
+    }
+    Ok(())
+}
+
+async fn send_and_read_make_no_window_live_and_confirm_nothing(owner: &User) -> Result<()> {
+    owner.create_team("letters").await?;
+    assert_contains(&owner.run(&["send", "letters", "alice:bob", "by hand"]).await?, &["to bob", "Offline"]);
+    assert_contains(&owner.run(&["read", "letters", "bob"]).await?, &["alice -> bob", "by hand"]);
+    assert_eq!(as_json(owner, &["read", "letters", "alice"]).await?[0]["text"], "by hand");
+    assert_eq!(as_json(owner, &["status"]).await?["live"], json!([]));
+
+    let heard = Window::of_agent(&owner.address, &owner.key, "letters", "bob").call("wait", json!({})).await?;
+    assert_eq!(texts(&heard), ["by hand"]);
+    assert_ne!(heard["messages"][0]["again"], true);
+    assert_contains(&error_of(owner, &["send", "letters", "alice:bobb", "text"]).await?, &["Did you mean bob?"]);
+    Ok(())
+}
+
+async fn board_projects_and_status_show_the_team(owner: &User) -> Result<()> {
+    let alice = owner.create_team("shop").await?.with_header("conclave-client", "editor-of-alice");
+    alice.call("add_task", json!({"title": "paint the door"})).await?;
+    alice.call("done", json!({"report": "bought paint"})).await?;
+
+    let board = owner.run(&["board", "shop"]).await?;
+    assert_contains(&board, &["alice", "working", "bought paint", "bob", "offline", "t1", "paint the door"]);
+    assert_eq!(as_json(owner, &["board", "shop"]).await?["tasks"][0]["state"], "open");
+    assert_contains(&error_of(owner, &["board", "shopp"]).await?, &["Did you mean shop?"]);
+    for verb in ["projects", "list", "ls"] {
+        assert_contains(&owner.run(&[verb]).await?, &["shop", "alice, bob"]);
+    }
+    let status = owner.run(&["status"]).await?;
+    assert_contains(&status, &["olivia", &owner.address, env!("CARGO_PKG_VERSION"), "editor-of-alice"]);
+    assert!(!status.contains(&owner.key), "status shows the key");
+    Ok(())
+}
+
+async fn guest_works_until_the_owner_revokes_the_key(owner: &User) -> Result<()> {
+    owner.create_team("party").await?;
+    let invite = owner.run(&["invite", "party", "bob"]).await?;
+    let url = invite.split_whitespace().find(|word| word.contains("/join/mc_inv_")).context("no URL of an invite")?;
+
+    let mut guest = User::new(&owner.address, "")?;
+    // Without a keychain the plain `join` must fail before it uses the invite.
+    assert_contains(&error_of(&guest, &["join", url]).await?, &["--print-key"]);
+    let key = guest.run(&["join", url, "--display-name", "Gus", "--print-key"]).await?;
+    error_of(&guest, &["join", url, "--print-key"]).await?;
+    guest.key = key.trim().to_owned();
+    let remembered = std::fs::read_to_string(guest.home().join(".config/conclave/mesh.json"))?;
+    assert!(remembered.contains("party") && !remembered.contains(&guest.key));
+
+    assert_contains(&guest.run(&["status"]).await?, &["guest", "party/bob"]);
+    guest.run(&["send", "party", "bob:alice", "hello"]).await?;
+    error_of(&guest, &["send", "party", "alice:bob", "forged"]).await?;
+    error_of(&guest, &["invite", "party", "alice"]).await?;
+
+    let mut bob = BridgeProcess::of_bob(&guest, "party", NEWEST_PROTOCOL).await?;
+    let wait = bob.begin_call("wait", json!({})).await?;
+    owner.until_bob_waits("party").await?;
+    assert_contains(&owner.run(&["members", "party"]).await?, &["Gus", "bob"]);
+    let members = as_json(owner, &["members", "party"]).await?;
+    owner.run(&["revoke-member", "party", members[0]["id"].as_str().context("no id of a member")?]).await?;
+
+    assert_eq!(bob.answer(wait).await?["error"], "revoked");
+    let refusal = bob.call("status", json!({})).await?;
+    assert_eq!(refusal["error"], "unauthorized", "{refusal}");
+    assert_contains(&error_of(&guest, &["status"]).await?, &["a new invite"]);
+    bob.close().await
+}
+
+async fn revoked_invite_cannot_be_used(owner: &User) -> Result<()> {
+    owner.create_team("closed").await?;
+    let invite = as_json(owner, &["invite", "closed", "bob"]).await?;
+    owner.run(&["revoke-invite", invite["id"].as_str().context("no id of the invite")?]).await?;
+    assert_eq!(as_json(owner, &["invites", "closed"]).await?[0]["state"], "revoked");
+    let secret = invite["invite"].as_str().context("no invite")?;
+    let error = error_of(&User::new(&owner.address, "")?, &["join", secret, "--print-key"]).await?;
+    assert_contains(&error, &["revoked"]);
+    Ok(())
+}
+
+async fn as_json(user: &User, arguments: &[&str]) -> Result<Value> {
+    Ok(serde_json::from_str(&user.run(&[arguments, &["--output", "json"][..]].concat()).await?)?)
+}
+
+/// Runs a verb that must fail with exit code 1, and returns its standard error.
+async fn error_of(user: &User, arguments: &[&str]) -> Result<String> {
+    let outcome = user.try_run(arguments).await?;
+    assert_eq!(outcome.code, Some(1), "{}: {outcome:?}", arguments[0]);
+    Ok(outcome.stderr)
+}
