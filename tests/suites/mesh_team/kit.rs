@@ -1,0 +1,61 @@
+//! Runs the acceptance kit `mcp`, an external test program that plays editors through the official Python SDK.
+
+use std::path::{Path, PathBuf};
+use std::process::Output;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::mesh::account_key;
+use conclave_tests::node::report_skipped;
+use futures::future::try_join_all;
+
+use crate::packages::{describe, find_python, isolated_command};
+use crate::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
+
+/// Environment variable with the folder of the acceptance kits, which are not part of this repository.
+const KITS: &str = "CONCLAVE_ACCEPTANCE";
+/// Values of the kit's `--protocol`. With `auto` the kit speaks the newest version; Codex speaks the other one.
+const PROTOCOLS: [&str; 2] = ["auto", "2025-06-18"];
+/// The kit's last line if all scenarios pass. A skipped scenario does not count as passed.
+const ALL_PASSED: &str = "56 passed, 0 failed";
+/// Number of lines at the end of the kit's output that the test prints.
+const PRINTED_LINES: usize = 3;
+
+#[tokio::test]
+async fn acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18() {
+    let test = "acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18";
+    let (kit, python) = match find_kit().and_then(|kit| Ok((kit, find_python()?))) {
+        Ok(found) => found,
+        Err(lack) => return report_skipped(test, &lack),
+    };
+    with_cluster(4, DEFAULT_CLAIM_TTL, async |cluster| {
+        let keys = [account_key(cluster, "first").await, account_key(cluster, "second").await];
+        let url = format!("{}/mcp", cluster.address());
+        let outputs = try_join_all(PROTOCOLS.map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
+        let mut failures = Vec::new();
+        for (protocol, output) in PROTOCOLS.iter().zip(outputs) {
+            let text = String::from_utf8_lossy(&output.stdout);
+            let lines: Vec<&str> = text.lines().collect();
+            for line in &lines[lines.len().saturating_sub(PRINTED_LINES)..] {
+                print_result(&format!("acceptance kit mcp, protocol {protocol}: {line}"))?;
+            }
+            if !output.status.success() || lines.last() != Some(&ALL_PASSED) {
+                failures.push(format!("with protocol {protocol} the kit ended with {}", describe(&output)));
+            }
+        }
+        ensure!(failures.is_empty(), "expected `{ALL_PASSED}`\n{}", failures.join("\n"));
+        Ok(())
+    })
+    .await;
+}
+
+fn find_kit() -> Result<PathBuf> {
+    let kits = std::env::var_os(KITS).with_context(|| format!("{KITS} does not name the folder of the kits"))?;
+    Ok(Path::new(&kits).join("mcp/run.py"))
+}
+
+async fn run(python: &Path, kit: &Path, url: &str, keys: &[String; 2], protocol: &str) -> Result<Output> {
+    let mut command = isolated_command(python);
+    command.arg(kit).args(["--url", url, "--protocol", protocol]);
+    command.arg("--token").arg(&keys[0]).arg("--second-token").arg(&keys[1]);
+    command.output().await.context("cannot start the kit")
+}
