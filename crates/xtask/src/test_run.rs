@@ -183,15 +183,20 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Runs the external acceptance test programs (kits). Does nothing if their folder is not set in the environment,
-    /// or if a test filter is given.
+    /// Runs the external acceptance test programs (kits), unless a test filter is given. If their folder is not set in
+    /// the environment, each kit counts as one skipped test.
     fn acceptance(&mut self, product: &Artifacts) -> Result<()> {
-        let (Some(folder), Some(binary)) = (std::env::var_os(acceptance::VARIABLE), product.binary("conclave")) else {
+        let Some(binary) = product.binary("conclave").filter(|_| self.filters.is_empty()) else { return Ok(()) };
+        let Some(folder) = std::env::var_os(acceptance::VARIABLE) else {
+            for kit in acceptance::KITS {
+                println!(
+                    "skipped: acceptance kit {kit}: {} does not name the folder of the kits",
+                    acceptance::VARIABLE
+                );
+                self.tally.skipped += 1;
+            }
             return Ok(());
         };
-        if !self.filters.is_empty() {
-            return Ok(());
-        }
         for (kit, mut command) in acceptance::commands(Path::new(&folder), binary, self.cargo.root()) {
             command.stdin(Stdio::null());
             self.run_and_count_with_parser(

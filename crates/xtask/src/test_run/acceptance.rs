@@ -9,8 +9,9 @@ use std::process::Command;
 /// Environment variable with the folder of the acceptance test programs (kits). If it is unset, none of them runs.
 pub const VARIABLE: &str = "CONCLAVE_ACCEPTANCE";
 
-/// Names of the acceptance test programs that Conclave must pass.
-const KITS: [&str; 1] = ["released"];
+/// Names of the acceptance test programs that start their own clusters. The kit `mcp` needs a running cluster, so the
+/// suite `mesh_team` runs it.
+pub const KITS: [&str; 1] = ["released"];
 
 /// Returns the name and command of each acceptance test program in `folder`.
 pub fn commands(folder: &Path, product: &Path, source: &Path) -> Vec<(&'static str, Command)> {
