@@ -60,7 +60,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 14] = [
+const NEEDS: [Need; 15] = [
     required(Purpose::Trial, "a C compiler", "gcc", || on_path("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || on_path("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -73,6 +73,7 @@ const NEEDS: [Need; 14] = [
     wanted(Purpose::Faults, "openssl", "openssl", || on_path("openssl")),
     wanted(Purpose::Faults, "Prometheus", "prometheus", || on_path("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || on_path("chromium")),
+    wanted(Purpose::Faults, "Python with virtual environments", "python3-venv", has_python_venv),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || on_path("etcd")),
 ];
@@ -227,6 +228,12 @@ fn has_protoc() -> bool {
     let mut protoc = Command::new("protoc");
     protoc.args(["--descriptor_set_out=/dev/null", "google/protobuf/timestamp.proto"]);
     protoc.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+}
+
+/// True if `python3 -m venv` works. Debian has the module `ensurepip`, which that command needs, in a separate package.
+fn has_python_venv() -> bool {
+    let mut python = Command::new("python3");
+    python.args(["-c", "import ensurepip"]).stderr(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
 fn folder_contains_libclang(folder: &Path) -> bool {
