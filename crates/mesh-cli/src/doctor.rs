@@ -1,0 +1,219 @@
+//! The verb `doctor`: checks key, gateway, clocks and every workspace, and says how to repair each problem.
+
+mod old_entries;
+
+use std::time::SystemTime;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use crate::Program;
+use crate::api::Api;
+use crate::editors::{self, Editor, entry};
+use crate::login::{self, Login};
+use crate::setup::console::say;
+use crate::setup::journal::{EditorRecord, Journal, WorkspaceRecord};
+use crate::setup::{self, Consent, lookup};
+use crate::slot::Slot;
+use crate::workspace::{self, Machine, Workspace};
+
+/// The largest difference between the clocks that is not reported. It leaves room for a slow answer.
+const MAX_CLOCK_DIFFERENCE_SECONDS: u64 = 30;
+
+/// The seconds for which a wait lasts if the entry names no `hold`.
+const DEFAULT_HOLD_SECONDS: u64 = 50;
+
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct DoctorArgs {
+    /// Replace entries of the old `meshcode` package without asking
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// Prints one line for each check and counts the failed ones.
+#[derive(Default)]
+struct Report {
+    problems: usize,
+}
+
+impl Report {
+    fn add(&mut self, subject: &str, result: Result<String>) {
+        match result {
+            Ok(finding) => say(format_args!("ok       {subject}: {finding}")),
+            Err(error) => {
+                self.problems += 1;
+                say(format_args!("problem  {subject}: {error:#}"));
+            }
+        }
+    }
+}
+
+pub(crate) async fn run(args: DoctorArgs, address: Option<&str>, program: &Program) -> Result<()> {
+    let machine = Machine::from_environment()?;
+    let journal = Journal::load(&machine)?;
+    let mut report = Report::default();
+    let login = check_key(&mut report, address).await;
+    for record in &journal.workspaces {
+        let slot = record.slot()?;
+        let subject = format!("{slot} in {}", record.folder.display());
+        report.add(&subject, check_workspace_file(record, &slot, program));
+        report.add(&subject, check_agent(record, &slot, address, program).await);
+        for editor in &record.editors {
+            report.add(&subject, check_editor(&machine, record, editor, program));
+        }
+    }
+    let consent = if args.yes { Consent::All } else { Consent::Nothing };
+    for old in old_entries::find(&machine, &journal) {
+        let subject = format!("entry `{}` of the old meshcode package in {}", old.name, old.file.display());
+        report.add(&subject, old.replace(&machine, login.as_ref(), consent, program).await);
+    }
+    ensure!(report.problems == 0, "{} of the checks failed; each line with `problem` says what to do", report.problems);
+    say("No problems found.");
+    Ok(())
+}
+
+/// Checks the account's key, or else a guest's, and the clocks. Returns the key if the gateway accepts it.
+async fn check_key(report: &mut Report, address: Option<&str>) -> Option<Login> {
+    let answer = async {
+        let login = login::find(address, None).or_else(|error| {
+            login::guest_slots().iter().find_map(|slot| login::find(address, Some(slot)).ok()).ok_or(error)
+        })?;
+        let me = Api::new(&login)?.get("/me").await?;
+        anyhow::Ok((login, me))
+    };
+    match answer.await {
+        Ok((login, me)) => {
+            let field = |name: &str| me[name].as_str().unwrap_or("unknown");
+            let end = me["expires"].as_str().map(|time| format!(", valid until {time}")).unwrap_or_default();
+            report.add("key", Ok(format!("{} {}{end}", field("account"), field("name"))));
+            report.add("address", Ok(format!("{} answers, with version {}", login.address, field("version"))));
+            report.add("clock", check_clock(field("time"), SystemTime::now()));
+            Some(login)
+        }
+        Err(error) => {
+            report.add("key and address", Err(error));
+            None
+        }
+    }
+}
+
+fn check_clock(gateway_time: &str, now: SystemTime) -> Result<String> {
+    let gateway: prost_types::Timestamp =
+        gateway_time.parse().context("the gateway did not tell its time; check the address")?;
+    let difference = prost_types::Timestamp::from(now).seconds.abs_diff(gateway.seconds);
+    let finding = format!("this machine and the gateway differ by {difference} s");
+    ensure!(difference <= MAX_CLOCK_DIFFERENCE_SECONDS, "{finding}; synchronize both clocks");
+    Ok(finding)
+}
+
+fn check_workspace_file(record: &WorkspaceRecord, slot: &Slot, program: &Program) -> Result<String> {
+    ensure!(
+        Workspace::read(&record.folder)?.is_some_and(|workspace| workspace.slot == *slot),
+        "{} is missing or names another agent; run `{}`, with --remove if you no longer need the workspace",
+        workspace::FILE_NAME,
+        setup::command_line(program, slot, &record.folder),
+    );
+    Ok(format!("{} names the agent", workspace::FILE_NAME))
+}
+
+async fn check_agent(
+    record: &WorkspaceRecord,
+    slot: &Slot,
+    address: Option<&str>,
+    program: &Program,
+) -> Result<String> {
+    let recorded = record.editors.last().map(|editor| editor.address.as_str());
+    let login = login::find(recorded.or(address), Some(slot))?;
+    lookup::agent(&Api::new(&login)?, slot, program).await?;
+    Ok(format!("the agent exists at {}", login.address))
+}
+
+/// Checks that the editor's file parses, that the program which it names exists, and that a wait ends in time.
+fn check_editor(
+    machine: &Machine,
+    workspace: &WorkspaceRecord,
+    record: &EditorRecord,
+    program: &Program,
+) -> Result<String> {
+    let editor = editors::parse(&record.name)?;
+    let slot = workspace.slot()?;
+    let folder = &workspace.folder;
+    let file = editor.file(machine, folder).display().to_string();
+    let mut repair = format!("{} --editor {}", setup::command_line(program, &slot, folder), editor.name);
+    let options = record.options;
+    let flags = [(options.http, " --http"), (options.approve, " --approve"), (options.hook, " --hook")];
+    repair.extend(flags.into_iter().filter_map(|(is_set, flag)| is_set.then_some(flag)));
+
+    let entry = entry::read(machine, editor, folder, &slot)?
+        .with_context(|| format!("{file} has no entry `{}`; run `{repair}`", editor.entry_name(&slot)))?;
+    let helper = entry.get("headersHelper").and(record.program.to_str());
+    if let Some(name) = entry["command"].as_str().or(helper) {
+        let exists = machine.find_program(name, folder).is_some();
+        ensure!(exists, "{file} names the program {name}, which is missing or not executable; run `{repair}`");
+    }
+    let hold = entry::hold_seconds(editor, &entry).unwrap_or(DEFAULT_HOLD_SECONDS);
+    let limit = limit_seconds(editor, &entry);
+    let times = format!("{} ends a call after {limit} s and a wait has a hold of {hold} s", editor.title);
+    ensure!(limit > hold as f64, "{times}, but the time limit in {file} must be above the hold; run `{repair}`");
+    Ok(format!("{file} is in order; {times}"))
+}
+
+fn limit_seconds(editor: &Editor, entry: &Value) -> f64 {
+    let set = editor.limit.as_ref().and_then(|limit| Some(entry[limit.key].as_f64()? / limit.units_per_second as f64));
+    set.unwrap_or(editor.default_limit_seconds as f64)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::editors::EDITORS;
+    use crate::setup::tests::{Home, read, write};
+
+    fn check(home: &Home) -> Result<String> {
+        let workspace = &Journal::load(&home.machine).unwrap().workspaces[0];
+        check_editor(&home.machine, workspace, &workspace.editors[0], &home.program)
+    }
+
+    #[test]
+    fn clocks_that_differ_by_more_than_the_limit_are_a_problem() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        assert!(check_clock("1970-01-01T00:01:00.250Z", at(90)).is_ok());
+        assert!(check_clock("1970-01-01T00:01:00Z", at(91)).unwrap_err().to_string().contains("31 s"));
+        assert!(check_clock("1970-01-01T00:01:00Z", at(0)).is_err());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn fresh_setup_of_every_editor_passes() {
+        for editor in &EDITORS {
+            for http in [false, editor.name != "claude-desktop"] {
+                let home = Home::new();
+                let mut request = home.request(editor.name);
+                request.options.http = http;
+                home.install(&request).unwrap();
+                let finding = check(&home).unwrap();
+                assert!(finding.contains(&format!("hold of {} s", editor.hold_seconds)), "{finding}");
+            }
+        }
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn low_time_limit_missing_program_and_broken_file_are_each_named() {
+        let home = Home::new();
+        let request = home.request("codex");
+        home.install(&request).unwrap();
+        let file = home.file(&request);
+        let problem = || check(&home).unwrap_err().to_string();
+        write(&file, read(&file).replace("tool_timeout_sec = 3600", "tool_timeout_sec = 60.0"));
+        assert!(problem().contains("after 60 s and a wait has a hold of 3590 s"), "{}", problem());
+        std::fs::remove_file(&home.program.path).unwrap();
+        assert!(problem().contains("is missing or not executable"), "{}", problem());
+        write(&file, "");
+        assert!(problem().contains("has no entry `mesh`"), "{}", problem());
+        write(&file, "# comment\n[broken\n");
+        assert!(problem().contains("config.toml: line 2"), "{}", problem());
+    }
+}

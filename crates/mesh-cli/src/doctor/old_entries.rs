@@ -1,0 +1,148 @@
+//! Finds entries of the withdrawn `meshcode` package in editors' files and replaces them.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use serde_json::Value;
+
+use crate::Program;
+use crate::api::Api;
+use crate::editors::{EDITORS, Editor, entry};
+use crate::login::Login;
+use crate::setup::journal::Journal;
+use crate::setup::lookup::{self, Meshworks};
+use crate::setup::{self, Consent, Request, files, parts};
+use crate::slot::Slot;
+use crate::workspace::{Machine, Workspace};
+
+const PACKAGE: &str = "meshcode";
+
+pub(super) struct OldEntry {
+    pub name: String,
+    pub file: PathBuf,
+    editor: &'static Editor,
+    /// The folder whose configuration has the entry, or `None` if the file is for the whole machine.
+    folder: Option<PathBuf>,
+    content: Value,
+}
+
+/// Searches the files for the whole machine, the workspaces, the current folder and the folders in `~/meshcode`.
+pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
+    let old_workspaces = fs::read_dir(machine.home.join(PACKAGE)).into_iter().flatten().flatten();
+    let recorded = journal.workspaces.iter().map(|record| record.folder.clone());
+    let folders = recorded.chain([machine.current_folder.clone()]).chain(old_workspaces.map(|folder| folder.path()));
+    let mut found: Vec<OldEntry> = Vec::new();
+    for folder in folders.filter_map(|folder| files::resolve(&folder).ok()) {
+        for editor in &EDITORS {
+            // The checks of the workspaces report the files that do not parse.
+            let Ok(Value::Object(entries)) = entry::read_all(machine, editor, &folder) else { continue };
+            let file = editor.file(machine, &folder);
+            for (name, content) in entries {
+                if is_old(&name, &content) && !found.iter().any(|other| other.file == file && other.name == name) {
+                    let folder = (!editor.is_machine_wide()).then(|| folder.clone());
+                    found.push(OldEntry { name, file: file.clone(), editor, folder, content });
+                }
+            }
+        }
+    }
+    found
+}
+
+fn is_old(name: &str, entry: &Value) -> bool {
+    let arguments = entry["args"].as_array().into_iter().flatten();
+    let words: Vec<&str> = arguments.chain([&entry["command"]]).filter_map(Value::as_str).collect();
+    // A server of another maker can have a folder of this name as an argument, so only the command may be a path.
+    let program = entry["command"].as_str().and_then(|command| Path::new(command).file_name()?.to_str());
+    let is_bridge = words.contains(&"serve") && words.contains(&"--hold");
+    !is_bridge && words.into_iter().chain(program).chain([name]).any(|word| word.starts_with(PACKAGE))
+}
+
+impl OldEntry {
+    /// Offers to replace the entry with one for the same agent in Conclave.
+    pub(super) async fn replace(
+        &self,
+        machine: &Machine,
+        login: Option<&Login>,
+        consent: Consent<'_>,
+        program: &Program,
+    ) -> Result<String> {
+        let login = login.context("replacing it needs a key that works; solve that problem first")?;
+        let slot = self.slot(&lookup::meshworks(&Api::new(login)?).await?).with_context(|| {
+            format!(
+                "it names none of your agents; create the agent with `{} go AGENT --mesh MESH` and run `doctor` \
+                 again, or delete the entry",
+                program.command(),
+            )
+        })?;
+        let folder = machine.workspace_folder(&slot, self.folder.as_deref())?;
+        let journal = Journal::load(machine)?;
+        let recorded = journal.workspace(&folder).and_then(|record| record.editor(self.editor.name));
+        let options = recorded.map(|record| record.options).unwrap_or_default();
+        let request = Request { slot, address: login.address.clone(), folder, editor: self.editor, options };
+        setup::carry_out(machine, consent, || parts::install_instead_of(machine, program, &request, &self.name))?;
+        Ok(format!("replaced with an entry for {}", request.slot))
+    }
+
+    /// Returns the agent that the entry names, or else the agent of the workspace that has the entry.
+    fn slot(&self, meshworks: &Meshworks) -> Option<Slot> {
+        let slots =
+            meshworks.iter().flat_map(|(mesh, agents)| agents.iter().flat_map(move |agent| Slot::new(mesh, agent)));
+        let mut named = slots.filter(|slot| self.names(slot));
+        match (named.next(), named.next()) {
+            (Some(slot), None) => Some(slot),
+            _ => Some(Workspace::read(self.folder.as_ref()?).ok()??.slot),
+        }
+    }
+
+    /// Returns true if meshwork and agent appear in the entry's name, folder, arguments or variables. The package's
+    /// format is not documented, so no particular variable is expected.
+    fn names(&self, slot: &Slot) -> bool {
+        let joined = format!("{}-{}", slot.mesh, slot.agent);
+        let variables = self.content["env"].as_object().into_iter().flat_map(|variables| variables.values());
+        let values: Vec<&Value> = variables.chain(self.content["args"].as_array().into_iter().flatten()).collect();
+        self.name == format!("{PACKAGE}-{joined}")
+            || self.folder.as_ref().is_some_and(|folder| folder.ends_with(&joined))
+            || [&slot.mesh, &slot.agent].iter().all(|name| values.iter().any(|value| value.as_str() == Some(name)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::setup::tests::{Home, write};
+
+    #[test]
+    fn only_entries_that_start_the_package_are_old() {
+        assert!(is_old("meshcode-shop-backend", &json!({})));
+        assert!(is_old("team", &json!({"command": "python3", "args": ["-m", "meshcode.server"]})));
+        assert!(is_old("team", &json!({"command": "/usr/bin/meshcode"})));
+        assert!(!is_old("files", &json!({"command": "npx", "args": ["files", "/home/ann/meshcode"]})));
+        assert!(!is_old("mesh", &json!({"command": "conclave-mesh", "args": ["serve", "meshcode/a", "--hold", "50"]})));
+    }
+
+    #[test]
+    fn old_entry_is_replaced_for_the_agent_that_it_names_and_comes_back_with_remove() {
+        let mut home = Home::new();
+        home.machine.current_folder = home.project.clone();
+        let request = home.request("claude-code");
+        let old = json!({"command": "meshcode", "env": {"MESHCODE_PROJECT": "shop", "MESHCODE_AGENT": "backend"}});
+        write(&home.file(&request), json!({"mcpServers": {"team": old}}).to_string());
+        let before = home.snapshot();
+
+        let found = find(&home.machine, &Journal::default());
+        assert_eq!(found.len(), 1);
+        let meshworks = Meshworks::from([("shop".to_owned(), vec!["backend".to_owned(), "tester".to_owned()])]);
+        assert_eq!(found[0].slot(&meshworks).unwrap().to_string(), "shop/backend");
+        assert!(found[0].slot(&Meshworks::new()).is_none());
+
+        Home::commit(parts::install_instead_of(&home.machine, &home.program, &request, "team")).unwrap();
+        assert_eq!(home.install(&request).unwrap(), "");
+        assert!(find(&home.machine, &Journal::default()).is_empty());
+        assert!(home.entry(&request).is_some());
+        home.remove(&request).unwrap();
+        assert_eq!(home.snapshot(), before);
+    }
+}

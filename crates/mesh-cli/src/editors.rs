@@ -1,0 +1,272 @@
+//! The table of editors: where each keeps its MCP servers, what its entry needs, and how it is started.
+
+pub(crate) mod entry;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+use crate::setup::Format;
+use crate::slot::Slot;
+use crate::workspace::Machine;
+
+#[derive(Debug)]
+pub(crate) struct Editor {
+    /// The value of `--editor`.
+    pub name: &'static str,
+    aliases: &'static [&'static str],
+    /// The name in messages.
+    pub title: &'static str,
+    location: Location,
+    pub format: Format,
+    /// The key of the object or table that holds the servers.
+    pub servers_key: &'static str,
+    /// The entry's `type` for a server over stdio, if the editor needs one.
+    stdio_type: Option<&'static str>,
+    /// The entry's key for the names of variables that the editor passes on to the server.
+    forwarded_variables_key: Option<&'static str>,
+    /// `None` if the editor speaks only stdio.
+    http: Option<Http>,
+    /// Seconds after which a wait ends by itself, so that the editor does not end it.
+    pub hold_seconds: u64,
+    /// Seconds after which the editor ends a call if the entry sets no limit.
+    pub default_limit_seconds: u64,
+    pub limit: Option<Limit>,
+    pub approval: Option<Approval>,
+    /// The file in the workspace that takes a hook for the end of a turn.
+    pub hook_file: Option<&'static str>,
+    /// Programs with arguments that start the editor in the current folder. The first that is installed is used.
+    pub commands: &'static [&'static [&'static str]],
+    /// A step that the user must take after `setup`.
+    pub advice: Option<&'static str>,
+}
+
+#[derive(Debug)]
+enum Location {
+    /// A path below the workspace.
+    Workspace(&'static str),
+    /// One file that every window of the editor reads.
+    Machine(fn(&Machine) -> PathBuf),
+}
+
+#[derive(Debug)]
+struct Http {
+    entry_type: Option<&'static str>,
+    url_key: &'static str,
+    credential: Credential,
+}
+
+/// The way in which an editor gets the key without finding it in a file.
+#[derive(Debug)]
+enum Credential {
+    /// `headersHelper` names a command that prints the headers.
+    HelperCommand,
+    /// `headers` refers to the variable as `${env:NAME}`.
+    HeaderWithVariable,
+    /// `bearer_token_env_var` names the variable.
+    VariableName,
+}
+
+/// The setting of an entry that limits the duration of a call.
+#[derive(Debug)]
+pub(crate) struct Limit {
+    pub key: &'static str,
+    pub value: u64,
+    pub units_per_second: u64,
+}
+
+/// The way in which tools are allowed ahead of their calls.
+#[derive(Debug)]
+pub(crate) enum Approval {
+    /// Rules in `permissions.allow` of this file in the workspace.
+    Rules(&'static str),
+    /// The entry's list `autoApprove`.
+    ToolList,
+    /// The entry's `default_tools_approval_mode`.
+    DefaultMode,
+}
+
+const CLAUDE_SETTINGS: &str = ".claude/settings.json";
+const PLAIN_HTTP: Http = Http { entry_type: None, url_key: "url", credential: Credential::HeaderWithVariable };
+
+/// The values that most editors share. Where an editor documents no time limit, 60 seconds are assumed.
+const COMMON: Editor = Editor {
+    name: "",
+    aliases: &[],
+    title: "",
+    location: Location::Workspace(""),
+    format: Format::Json,
+    servers_key: "mcpServers",
+    stdio_type: None,
+    forwarded_variables_key: None,
+    http: Some(PLAIN_HTTP),
+    hold_seconds: 50,
+    default_limit_seconds: 60,
+    limit: None,
+    approval: None,
+    hook_file: None,
+    commands: &[],
+    advice: None,
+};
+
+pub(crate) static EDITORS: [Editor; 8] = [
+    Editor {
+        name: "claude-code",
+        aliases: &["claude", "claudecode"],
+        title: "Claude Code",
+        location: Location::Workspace(".mcp.json"),
+        http: Some(Http { entry_type: Some("http"), credential: Credential::HelperCommand, ..PLAIN_HTTP }),
+        hold_seconds: 3600,
+        default_limit_seconds: 86_400,
+        limit: Some(Limit { key: "timeout", value: 3_700_000, units_per_second: 1000 }),
+        approval: Some(Approval::Rules(CLAUDE_SETTINGS)),
+        hook_file: Some(CLAUDE_SETTINGS),
+        commands: &[&["claude", "--mcp-config", ".mcp.json"]],
+        ..COMMON
+    },
+    Editor {
+        name: "cursor",
+        title: "Cursor",
+        location: Location::Workspace(".cursor/mcp.json"),
+        commands: &[&["cursor", "."]],
+        ..COMMON
+    },
+    Editor {
+        name: "cline",
+        title: "Cline",
+        location: Location::Machine(|machine| machine.cline_settings.clone()),
+        http: Some(Http { entry_type: Some("streamableHttp"), ..PLAIN_HTTP }),
+        hold_seconds: 3590,
+        limit: Some(Limit { key: "timeout", value: 3600, units_per_second: 1 }),
+        approval: Some(Approval::ToolList),
+        commands: &[&["cline"], &["code", "."]],
+        ..COMMON
+    },
+    Editor {
+        name: "vscode",
+        aliases: &["code", "vs-code", "visual-studio-code", "copilot"],
+        title: "VS Code",
+        location: Location::Workspace(".vscode/mcp.json"),
+        servers_key: "servers",
+        stdio_type: Some("stdio"),
+        http: Some(Http { entry_type: Some("http"), ..PLAIN_HTTP }),
+        commands: &[&["code", "."]],
+        ..COMMON
+    },
+    Editor {
+        name: "windsurf",
+        aliases: &["devin", "devin-desktop"],
+        title: "Windsurf",
+        location: Location::Workspace(".devin/mcp_config.json"),
+        commands: &[&["windsurf", "."]],
+        advice: Some("A Windsurf from before June 2026 does not read this file; it needs `--editor windsurf-legacy`."),
+        ..COMMON
+    },
+    Editor {
+        name: "windsurf-legacy",
+        title: "Windsurf (before June 2026)",
+        location: Location::Machine(|machine| machine.home.join(".codeium/windsurf/mcp_config.json")),
+        http: Some(Http { url_key: "serverUrl", ..PLAIN_HTTP }),
+        commands: &[&["windsurf", "."]],
+        ..COMMON
+    },
+    Editor {
+        name: "codex",
+        aliases: &["codex-cli"],
+        title: "Codex",
+        location: Location::Workspace(".codex/config.toml"),
+        format: Format::Toml,
+        servers_key: "mcp_servers",
+        forwarded_variables_key: Some("env_vars"),
+        http: Some(Http { credential: Credential::VariableName, ..PLAIN_HTTP }),
+        hold_seconds: 3590,
+        default_limit_seconds: 120,
+        limit: Some(Limit { key: "tool_timeout_sec", value: 3600, units_per_second: 1 }),
+        approval: Some(Approval::DefaultMode),
+        commands: &[&["codex"]],
+        advice: Some("Codex reads this file only in a project that you trust, so trust the folder when Codex asks."),
+        ..COMMON
+    },
+    Editor {
+        name: "claude-desktop",
+        aliases: &["desktop", "claudedesktop"],
+        title: "Claude Desktop",
+        location: Location::Machine(|machine| machine.application_settings.join("Claude/claude_desktop_config.json")),
+        http: None,
+        commands: if cfg!(target_os = "macos") { &[&["open", "-a", "Claude"]] } else { &[&["claude-desktop"]] },
+        advice: Some("Claude Desktop reads this file when it starts, so quit Claude Desktop if it is running."),
+        ..COMMON
+    },
+];
+
+/// The programs that are looked for, in this order, when no editor is named. Each is a name or alias in the table.
+const DETECTED_PROGRAMS: [&str; 5] = ["claude", "cursor", "code", "windsurf", "codex"];
+
+/// Finds an editor by its name or an alias.
+pub(crate) fn parse(name: &str) -> Result<&'static Editor> {
+    let wanted = name.trim().to_lowercase().replace([' ', '_'], "-");
+    let found = EDITORS.iter().find(|editor| editor.name == wanted || editor.aliases.contains(&wanted.as_str()));
+    found.with_context(|| format!("there is no editor `{name}`; use one of {}", names()))
+}
+
+/// Chooses the editor by the flag, else by the environment, else the workspace's last, else the first installed one.
+pub(crate) fn choose(machine: &Machine, flag: Option<&'static Editor>, last: Option<&str>) -> Result<&'static Editor> {
+    if let Some(editor) = flag {
+        return Ok(editor);
+    }
+    if let Some((variable, value)) = &machine.editor_variable {
+        return parse(value).with_context(|| format!("{variable} cannot be used"));
+    }
+    let installed = DETECTED_PROGRAMS.into_iter().find(|name| machine.find_program(name, &machine.home).is_some());
+    parse(last.or(installed).with_context(|| {
+        format!("none of {} is in PATH; name the editor with --editor: {}", DETECTED_PROGRAMS.join(", "), names())
+    })?)
+}
+
+fn names() -> String {
+    EDITORS.iter().map(|editor| editor.name).collect::<Vec<_>>().join(", ")
+}
+
+impl Editor {
+    /// Returns the path of the file that holds the editor's servers for the workspace `folder`.
+    pub(crate) fn file(&self, machine: &Machine, folder: &Path) -> PathBuf {
+        match self.location {
+            Location::Workspace(path) => folder.join(path),
+            Location::Machine(path) => path(machine),
+        }
+    }
+
+    /// Returns true if every window of the editor reads the same file.
+    pub(crate) fn is_machine_wide(&self) -> bool {
+        matches!(self.location, Location::Machine(_))
+    }
+
+    pub(crate) fn entry_name(&self, slot: &Slot) -> String {
+        if self.is_machine_wide() { format!("mesh-{}-{}", slot.mesh, slot.agent) } else { "mesh".to_owned() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn aliases_and_other_spellings_name_the_same_editor() {
+        for (text, name) in [("Claude Code", "claude-code"), ("code", "vscode"), ("claude_desktop", "claude-desktop")] {
+            assert_eq!(parse(text).unwrap().name, name);
+        }
+        assert!(DETECTED_PROGRAMS.iter().all(|program| parse(program).unwrap().commands[0][0] == *program));
+        assert!(parse("emacs").unwrap_err().to_string().contains("claude-code, cursor"));
+    }
+
+    #[test]
+    fn flag_goes_before_variable_and_variable_before_last_editor() {
+        let home = tempfile::tempdir().unwrap();
+        let mut machine = Machine::with_home(home.path());
+        assert!(choose(&machine, None, None).unwrap_err().to_string().contains("--editor"));
+        assert_eq!(choose(&machine, None, Some("codex")).unwrap().name, "codex");
+        machine.editor_variable = Some(("MESHCODE_EDITOR", "cursor".to_owned()));
+        assert_eq!(choose(&machine, None, Some("codex")).unwrap().name, "cursor");
+        assert_eq!(choose(&machine, parse("cline").ok(), Some("codex")).unwrap().name, "cline");
+    }
+}

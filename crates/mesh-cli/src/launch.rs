@@ -1,0 +1,233 @@
+//! The verb `run`: starts an editor as an agent, in the agent's workspace.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, bail};
+use serde_json::Value;
+
+use crate::api::Api;
+use crate::editors::{self, Editor, entry};
+use crate::login::{ADDRESS_VARIABLE, KEY_VARIABLE};
+use crate::setup::console::say;
+use crate::setup::journal::Journal;
+use crate::setup::{self, Consent, Options, Request, Target, lookup, parts};
+use crate::slot::Slot;
+use crate::workspace::{Machine, Workspace};
+use crate::{Program, login};
+
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct RunArgs {
+    /// Name of the agent
+    pub agent: String,
+    /// Name of the meshwork, if the agent's name does not tell it
+    #[arg(long)]
+    pub mesh: Option<String>,
+    #[command(flatten)]
+    pub target: Target,
+    /// Start even if the agent is live in another window, and take the agent from that window
+    #[arg(long)]
+    pub take_over: bool,
+}
+
+pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program) -> Result<()> {
+    let machine = Machine::from_environment()?;
+    let slot = match known_slot(&machine, &args)? {
+        Some(slot) => slot,
+        None => {
+            let meshworks = lookup::meshworks(&Api::new(&login::find(address, None)?)?).await?;
+            let with_agent = meshworks.into_iter().filter(|(_, agents)| agents.contains(&args.agent));
+            only_slot(&args.agent, with_agent.map(|(name, _)| name).collect())?.with_context(|| {
+                format!("no meshwork has an agent `{0}`; `{1} go {0}` creates it", args.agent, program.command())
+            })?
+        }
+    };
+    start(&machine, slot, &args, None, address, program).await
+}
+
+/// Returns the slot that the arguments name, or else the one that this machine knows for the agent.
+pub(crate) fn known_slot(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
+    if let Some(mesh) = &args.mesh {
+        return Slot::new(mesh, &args.agent).map(Some);
+    }
+    if let Some((mesh, agent)) = args.agent.split_once('/') {
+        return Slot::new(mesh, agent).map(Some);
+    }
+    let folder = machine.current_folder.join(args.target.dir.as_deref().unwrap_or(Path::new(".")));
+    if let Some(workspace) = Workspace::read(&folder)?.filter(|workspace| workspace.slot.agent == args.agent) {
+        return Ok(Some(workspace.slot));
+    }
+    let recorded = Journal::load(machine)?.workspaces.into_iter().filter_map(|record| record.slot().ok());
+    let known = recorded.chain(login::guest_slots()).filter(|slot| slot.agent == args.agent);
+    only_slot(&args.agent, known.map(|slot| slot.mesh).collect())
+}
+
+/// Makes sure that the workspace is set up, and starts the editor in it. On Unix the editor replaces this process.
+///
+/// `options` replace the ones with which the editor was set up before.
+pub(crate) async fn start(
+    machine: &Machine,
+    slot: Slot,
+    args: &RunArgs,
+    options: Option<Options>,
+    address: Option<&str>,
+    program: &Program,
+) -> Result<()> {
+    let journal = Journal::load(machine)?;
+    let folder = find_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
+    let record = journal.workspace(&folder).filter(|record| record.is_for(&slot));
+    // The address comes from the journal, because a workspace file that came with cloned code could name any server.
+    let recorded_address = record.and_then(|record| record.editors.last()).map(|editor| editor.address.as_str());
+    let address = address.or(recorded_address.filter(|_| !Machine::has_variable(ADDRESS_VARIABLE)));
+    let login = login::find(address, Some(&slot))?;
+    let api = Api::new(&login)?;
+    let agent = lookup::agent(&api, &slot, program).await?;
+    if !args.take_over {
+        refuse_if_live(&slot, &agent)?;
+    }
+
+    let last = Workspace::read(&folder)?.and_then(|workspace| workspace.editor);
+    let last = last.or_else(|| Some(record?.editors.last()?.name.clone()));
+    let editor = editors::choose(machine, args.target.editor, last.as_deref())?;
+    let options = options.or_else(|| Some(record?.editor(editor.name)?.options)).unwrap_or_default();
+    let request = Request { slot, address: login.address, folder, editor, options };
+    let consent = if args.target.yes { Consent::All } else { Consent::NewFilesIn(&request.folder) };
+    if is_set_up(machine, &journal, &request)? {
+        setup::carry_out(machine, consent, || parts::mark_as_last(machine, &request.folder, editor))?;
+    } else {
+        setup::install(machine, program, &request, consent)?;
+    }
+
+    let mut command = editor_command(machine, editor, &request.folder)?;
+    if options.http {
+        command.env(KEY_VARIABLE, &login.key).env(ADDRESS_VARIABLE, &request.address);
+    }
+    // This comes last, so that the other window keeps the agent if the new one cannot be prepared.
+    if args.take_over {
+        api.delete(&format!("{}/window", lookup::agent_path(&request.slot))).await?;
+    }
+    say(format_args!("Starting {} as {} in {}.", editor.title, request.slot, request.folder.display()));
+    execute(command).with_context(|| format!("cannot run {}; check its installation", editor.title))
+}
+
+fn only_slot(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
+    if meshworks.len() > 1 {
+        bail!("several meshworks have an agent `{agent}` ({}); choose one with --mesh", lookup::list(&meshworks));
+    }
+    meshworks.first().map(|mesh| Slot::new(mesh, agent)).transpose()
+}
+
+/// Returns `dir`, else the agent's workspace around the current folder, else its last one, else its own.
+fn find_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&Path>) -> Result<PathBuf> {
+    let existing = || journal.workspaces.iter().filter(|record| record.is_for(slot) && record.folder.is_dir());
+    let around = existing().rfind(|record| machine.current_folder.starts_with(&record.folder));
+    let recorded = around.or_else(|| existing().next_back()).map(|record| record.folder.as_path());
+    machine.workspace_folder(slot, dir.or(recorded))
+}
+
+fn refuse_if_live(slot: &Slot, agent: &Value) -> Result<()> {
+    let Some(live) = agent.get("live").filter(|live| live.is_object()) else { return Ok(()) };
+    // The other window chose its name, so control characters must not reach the terminal.
+    let client = live["client"].as_str().unwrap_or("an unnamed editor").replace(char::is_control, " ");
+    let seen = live["seen"].as_str().map(|time| format!(" (last seen {time})")).unwrap_or_default();
+    bail!("{slot} is live in another window, in {client}{seen}; close that window, or add --take-over")
+}
+
+/// Returns true if the editor's entry is in place. Such an entry is not written again, so the user's changes to it stay.
+fn is_set_up(machine: &Machine, journal: &Journal, request: &Request) -> Result<bool> {
+    let Request { slot, folder, editor, .. } = request;
+    let workspace = journal.workspace(folder).filter(|record| record.is_for(slot));
+    let is_current = workspace.and_then(|record| record.editor(editor.name)).is_some_and(|record| {
+        record.address == request.address && record.options == request.options && record.program.exists()
+    });
+    Ok(is_current && Workspace::read(folder)?.is_some() && entry::read(machine, editor, folder, slot)?.is_some())
+}
+
+fn editor_command(machine: &Machine, editor: &Editor, folder: &Path) -> Result<Command> {
+    let installed = editor.commands.iter().find_map(|words| {
+        let (name, arguments) = words.split_first()?;
+        Some((machine.find_program(name, &machine.current_folder)?, arguments))
+    });
+    let (path, arguments) = installed.with_context(|| {
+        let names: Vec<&str> = editor.commands.iter().filter_map(|words| words.first().copied()).collect();
+        format!(
+            "`{}` is not in PATH; install {}, open it yourself in {}, or name another editor with --editor",
+            names.join("` or `"),
+            editor.title,
+            folder.display(),
+        )
+    })?;
+    let mut command = Command::new(machine.current_folder.join(path));
+    command.args(arguments).current_dir(folder).env("PWD", folder);
+    Ok(command)
+}
+
+/// Replaces this process, so that the editor gets the terminal's signals and its exit status is the command's.
+#[cfg(unix)]
+fn execute(mut command: Command) -> Result<()> {
+    Err(std::os::unix::process::CommandExt::exec(&mut command).into())
+}
+
+#[cfg(not(unix))]
+fn execute(mut command: Command) -> Result<()> {
+    let status = command.status()?;
+    anyhow::ensure!(status.success(), "the editor ended with {status}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use serde_json::json;
+
+    use super::*;
+    use crate::setup::tests::Home;
+
+    #[test]
+    fn live_agent_is_refused_with_its_editor_and_the_remedy() {
+        let slot = Slot::new("shop", "backend").unwrap();
+        assert!(refuse_if_live(&slot, &json!({"name": "backend"})).is_ok());
+        let error = refuse_if_live(&slot, &json!({"live": {"client": "cursor"}})).unwrap_err().to_string();
+        assert!(error.contains("in cursor") && error.contains("--take-over"), "{error}");
+    }
+
+    #[test]
+    fn agent_in_several_meshworks_needs_the_flag() {
+        let error = only_slot("backend", ["a".to_owned(), "b".to_owned()].into()).err().unwrap().to_string();
+        assert!(error.contains("(a, b)") && error.contains("--mesh"), "{error}");
+    }
+
+    #[test]
+    fn recorded_folder_is_used_until_it_is_deleted() {
+        let home = Home::new();
+        let request = home.request("cursor");
+        home.install(&request).unwrap();
+        let journal = Journal::load(&home.machine).unwrap();
+        assert_eq!(find_folder(&home.machine, &journal, &request.slot, None).unwrap(), request.folder);
+        assert!(is_set_up(&home.machine, &journal, &request).unwrap());
+        assert!(!is_set_up(&home.machine, &journal, &home.request("codex")).unwrap());
+
+        fs::remove_dir_all(&request.folder).unwrap();
+        assert!(!is_set_up(&home.machine, &journal, &request).unwrap());
+        let folder = find_folder(&home.machine, &journal, &request.slot, None).unwrap();
+        assert_eq!(folder, home.machine.home.join("conclave/shop-backend"));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn first_installed_editor_is_started_in_the_workspace_without_a_shell() {
+        let mut home = Home::new();
+        let claude = home.add_program("bin/claude");
+        home.add_program("bin/codex");
+        home.machine.search_path = Some(home.machine.home.join("bin").into());
+        let editor = editors::choose(&home.machine, None, None).unwrap();
+        let command = editor_command(&home.machine, editor, &home.project).unwrap();
+        assert_eq!(command.get_program(), claude.as_os_str());
+        assert_eq!(command.get_args().collect::<Vec<_>>(), ["--mcp-config", ".mcp.json"]);
+        assert_eq!(command.get_current_dir(), Some(home.project.as_path()));
+        let error = editor_command(&home.machine, editors::parse("cursor").unwrap(), &home.project).unwrap_err();
+        assert!(error.to_string().contains("`cursor` is not in PATH"), "{error}");
+    }
+}

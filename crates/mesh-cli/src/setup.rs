@@ -1,0 +1,230 @@
+//! The verb `setup`: makes an agent's workspace and the entry in its editor's configuration, or takes both back.
+//!
+//! [`parts`] decides which edits a workspace needs, [`plan`] turns them into new file contents, and [`journal`]
+//! remembers them for `--remove`.
+
+pub(crate) mod console;
+mod edit;
+pub(crate) mod files;
+pub(crate) mod journal;
+mod json;
+pub(crate) mod lookup;
+pub(crate) mod parts;
+mod plan;
+#[cfg(test)]
+pub(crate) mod tests;
+mod toml;
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use self::console::say;
+pub(crate) use self::edit::{Edit, Format};
+use self::journal::Journal;
+pub(crate) use self::plan::{FileEdits, Plan};
+use crate::api::Api;
+use crate::editors::entry::shell_words;
+use crate::editors::{self, Editor};
+use crate::login::KEY_VARIABLE;
+use crate::slot::Slot;
+use crate::workspace::{Machine, Workspace};
+use crate::{Program, login};
+
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct SetupArgs {
+    /// Name of the meshwork
+    mesh: String,
+    /// Name of the agent
+    agent: String,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    options: Options,
+    /// Take out what `setup` wrote for the editor, or for all editors if none is named
+    #[arg(long)]
+    remove: bool,
+}
+
+// The flags that `setup`, `run` and `go` share. A doc comment here would replace their descriptions in the help.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub(crate) struct Target {
+    /// claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
+    /// $CONCLAVE_EDITOR, else the workspace's last editor, else the first that is installed]
+    #[arg(long, value_parser = editors::parse)]
+    pub editor: Option<&'static Editor>,
+    /// Folder of the workspace, for an agent that works on existing code [default: ~/conclave/MESH-AGENT]
+    #[arg(long, value_name = "FOLDER")]
+    pub dir: Option<PathBuf>,
+    /// Change files without asking
+    #[arg(long, short)]
+    pub yes: bool,
+}
+
+// The flags that decide what an editor's entry contains.
+#[derive(Clone, Copy, Debug, Default, PartialEq, clap::Args, Serialize, Deserialize)]
+pub(crate) struct Options {
+    /// Let the editor call the gateway itself instead of starting this program as a bridge
+    #[arg(long)]
+    pub http: bool,
+    /// Let the editor call all tools except meshcode_take_over without asking (Claude Code, Cline, Codex)
+    #[arg(long)]
+    pub approve: bool,
+    /// Add a hook that keeps the agent from ending its turn while it has unread messages (Claude Code)
+    #[arg(long)]
+    pub hook: bool,
+}
+
+/// One editor that shall work as one agent in one folder.
+pub(crate) struct Request {
+    pub slot: Slot,
+    pub address: String,
+    /// The full path of the workspace, without symbolic links.
+    pub folder: PathBuf,
+    pub editor: &'static Editor,
+    pub options: Options,
+}
+
+/// The changes that may be made without a question.
+#[derive(Clone, Copy)]
+pub(crate) enum Consent<'a> {
+    All,
+    /// New files in this workspace, and changes to its workspace file.
+    NewFilesIn(&'a Path),
+    Nothing,
+}
+
+pub(crate) async fn run(args: SetupArgs, address: Option<&str>, program: &Program) -> Result<()> {
+    let machine = Machine::from_environment()?;
+    let slot = Slot::new(&args.mesh, &args.agent)?;
+    let folder = machine.workspace_folder(&slot, args.target.dir.as_deref())?;
+    let consent = if args.target.yes { Consent::All } else { Consent::Nothing };
+    if args.remove {
+        return remove(&machine, &slot, &folder, &args.target, consent);
+    }
+    let login = login::find(address, Some(&slot))?;
+    lookup::agent(&Api::new(&login)?, &slot, program).await?;
+    let last = Workspace::read(&folder)?.and_then(|workspace| workspace.editor);
+    let editor = editors::choose(&machine, args.target.editor, last.as_deref())?;
+    let request = Request { slot, address: login.address, folder, editor, options: args.options };
+    install(&machine, program, &request, consent)?;
+    say(format_args!("Start the agent with: {} run {} --mesh {}", program.command(), args.agent, args.mesh));
+    Ok(())
+}
+
+/// Makes the workspace and the editor's entry, and tells the user what else to know.
+pub(crate) fn install(machine: &Machine, program: &Program, request: &Request, consent: Consent) -> Result<()> {
+    let Request { slot, folder, editor, .. } = request;
+    match carry_out(machine, consent, || parts::install(machine, program, request))? {
+        Outcome::Changed => say(format_args!("{} is set up as {slot} in {}.", editor.title, folder.display())),
+        Outcome::Unchanged => {
+            say(format_args!(
+                "Nothing to change: {} is already set up as {slot} in {}.",
+                editor.title,
+                folder.display()
+            ));
+        }
+    }
+    notes(request).iter().for_each(say);
+    Ok(())
+}
+
+pub(crate) enum Outcome {
+    Changed,
+    Unchanged,
+}
+
+/// Shows the diff of a plan, asks unless `consent` covers it, and writes the files.
+pub(crate) fn carry_out(machine: &Machine, consent: Consent, plan: impl Fn() -> Result<Plan>) -> Result<Outcome> {
+    let mut lock = lock_out_other_commands(machine);
+    let mut planned = plan()?;
+    let diff = planned.diff();
+    if diff.is_empty() {
+        return planned.commit().map(|()| Outcome::Unchanged);
+    }
+    say(diff.trim_end());
+    let has_consent = match consent {
+        Consent::All => true,
+        Consent::NewFilesIn(folder) => planned.only_adds_to(folder),
+        Consent::Nothing => false,
+    };
+    if !has_consent {
+        // Other commands must not wait for the answer, so the files can change meanwhile and are read again.
+        drop(lock);
+        let answer = console::ask("Make these changes? [y/N]")?
+            .context("nothing was changed, because there is no terminal to ask on; add --yes to make these changes")?;
+        ensure!(matches!(answer.to_lowercase().as_str(), "y" | "yes"), "nothing was changed, as you chose");
+        lock = lock_out_other_commands(machine);
+        planned = plan()?;
+        ensure!(planned.diff() == diff, "nothing was changed, because a file was edited meanwhile; try again");
+    }
+    let copies: Vec<PathBuf> = planned.new_copies().cloned().collect();
+    planned.commit()?;
+    drop(lock);
+    for copy in copies {
+        say(format_args!("The previous file is kept as {}.", copy.display()));
+    }
+    Ok(Outcome::Changed)
+}
+
+/// Returns the `setup` command for a workspace, as a user would type it.
+pub(crate) fn command_line(program: &Program, slot: &Slot, folder: &Path) -> String {
+    let words = shell_words(&["setup", &slot.mesh, &slot.agent, "--dir", &folder.to_string_lossy()]);
+    format!("{} {words}", program.command())
+}
+
+/// Keeps two commands from updating the journal at once, until the result is dropped. The lock is on the home folder,
+/// so that no lock file stays behind. A system that cannot lock a folder goes on without the lock.
+fn lock_out_other_commands(machine: &Machine) -> Option<File> {
+    File::open(&machine.home).ok().filter(|home| home.lock().is_ok())
+}
+
+fn remove(machine: &Machine, slot: &Slot, folder: &Path, target: &Target, consent: Consent) -> Result<()> {
+    let journal = Journal::load(machine)?;
+    let of_agent = || journal.workspaces.iter().filter(|record| record.is_for(slot));
+    let named = of_agent().find(|record| record.folder == folder);
+    let Some(record) = named.or_else(|| of_agent().next_back().filter(|_| target.dir.is_none())) else {
+        ensure!(
+            Workspace::read(folder)?.is_none_or(|workspace| workspace.slot != *slot),
+            "{} was set up at another path or by another user, so its changes are not on record; \
+             move the folder back, or remove the editor's entry and .conclave-mesh.json by hand",
+            folder.display(),
+        );
+        say(format_args!("Nothing to remove: {slot} is not set up in {}.", folder.display()));
+        return Ok(());
+    };
+    match carry_out(machine, consent, || parts::uninstall(machine, &record.folder, target.editor))? {
+        Outcome::Changed => say(format_args!("Removed what `setup` wrote for {slot} in {}.", record.folder.display())),
+        Outcome::Unchanged => say(format_args!("Nothing to remove for {slot} in {}.", record.folder.display())),
+    }
+    Ok(())
+}
+
+fn notes(request: &Request) -> Vec<String> {
+    let Request { editor, options, .. } = request;
+    let title = editor.title;
+    let mut notes: Vec<String> = editor.advice.map(str::to_owned).into_iter().collect();
+    if editor.is_machine_wide() {
+        notes.push(format!(
+            "Warning: every window of {title} reads this file. Only one window can be the agent; \
+             the others can only call meshcode_whoami and meshcode_take_over."
+        ));
+    }
+    if options.approve && editor.approval.is_none() {
+        notes.push(format!("Warning: --approve has no effect for {title}; allow the tools in its own settings."));
+    }
+    if options.hook && editor.hook_file.is_none() {
+        notes.push(format!("Warning: --hook has no effect for {title}."));
+    }
+    if options.http {
+        notes.push(format!("{title} can take the key from {KEY_VARIABLE}, which `run` sets for the editor."));
+    } else if Machine::has_variable(KEY_VARIABLE) {
+        notes.push(format!(
+            "Your key is in {KEY_VARIABLE}, and not every editor passes that variable on to its servers. \
+             If {title} finds no key, use `login` or --http."
+        ));
+    }
+    notes
+}

@@ -1,0 +1,182 @@
+//! One change to a configuration file, and its reversal, in any of the formats.
+//!
+//! The modules for JSON and TOML see text with line feeds and without a byte order mark. This module restores both.
+
+use anyhow::{Result, bail, ensure};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use similar::TextDiff;
+
+use super::{json, toml};
+
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// The keys that say which server an entry starts or calls. They are written first.
+const IDENTIFYING_KEYS: [&str; 4] = ["command", "args", "url", "serverUrl"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Format {
+    /// JSON, which may have comments and trailing commas.
+    Json,
+    Toml,
+    /// Plain text, which is read as a list of lines.
+    Lines,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Edit {
+    /// The keys that lead from the top of the file to the value.
+    path: Vec<String>,
+    action: Action,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Set(Value),
+    /// Adds an element to a list that lacks it.
+    Append(Value),
+    Delete,
+}
+
+impl Edit {
+    pub(crate) fn set(path: &[&str], value: Value) -> Edit {
+        Edit::new(path, Action::Set(value))
+    }
+
+    pub(crate) fn append(path: &[&str], element: Value) -> Edit {
+        Edit::new(path, Action::Append(element))
+    }
+
+    pub(crate) fn delete(path: &[&str]) -> Edit {
+        Edit::new(path, Action::Delete)
+    }
+
+    /// Returns true if both edits decide the same value or the same element of a list.
+    pub(super) fn has_same_target(&self, other: &Edit) -> bool {
+        self == other || (self.path == other.path && !matches!(self.action, Action::Append(_)))
+    }
+
+    fn new(path: &[&str], action: Action) -> Edit {
+        Edit { path: path.iter().map(|key| (*key).to_owned()).collect(), action }
+    }
+
+    fn target<'a>(&self, document: &'a Value) -> Option<&'a Value> {
+        self.path.iter().try_fold(document, |value, key| value.get(key))
+    }
+
+    fn is_applied(&self, document: &Value) -> bool {
+        let found = self.target(document);
+        match &self.action {
+            Action::Set(value) => found == Some(value),
+            Action::Append(element) => found.and_then(Value::as_array).is_some_and(|list| list.contains(element)),
+            Action::Delete => found.is_none(),
+        }
+    }
+
+    /// Returns true if the document has the result of this edit. An entry counts also after the user adjusted it,
+    /// but not after the user replaced it with another server.
+    fn is_recognized(&self, document: &Value) -> bool {
+        match (&self.action, self.target(document)) {
+            (Action::Set(Value::Object(written)), Some(found)) => {
+                IDENTIFYING_KEYS.iter().any(|key| written.get(*key).is_some_and(|value| found.get(key) == Some(value)))
+            }
+            (Action::Set(_), found) => found.is_some(),
+            _ => self.is_applied(document),
+        }
+    }
+}
+
+impl Format {
+    /// Parses a file. An error names line and cause.
+    pub(crate) fn read(self, text: &str) -> Result<Value> {
+        let text = plain(text);
+        match self {
+            Format::Json => json::read(&text),
+            Format::Toml => toml::read(&text),
+            Format::Lines => Ok(text.lines().collect()),
+        }
+    }
+
+    /// Returns the text with the edit, which is the same text if the edit is there already.
+    pub(super) fn apply(self, text: &str, edit: &Edit) -> Result<String> {
+        if edit.is_applied(&self.read(text)?) {
+            return Ok(text.to_owned());
+        }
+        let before = plain(text);
+        let after = match (self, &edit.action, edit.path.as_slice()) {
+            (Format::Json, Action::Set(value), path) => json::set(&before, path, value)?,
+            (Format::Json, Action::Append(element), path) => json::append(&before, path, element)?,
+            (Format::Json, Action::Delete, path) => json::delete(&before, path)?,
+            (Format::Toml, Action::Set(Value::Object(entry)), [table, name]) => toml::set(&before, table, name, entry)?,
+            (Format::Toml, Action::Delete, [table, name]) => toml::restore(&before, table, name, "")?,
+            (Format::Lines, Action::Append(Value::String(line)), []) => {
+                join_lines(before.lines().chain([line.as_str()]))
+            }
+            _ => bail!("this format does not support the change of `{}`", edit.path.join(".")),
+        };
+        let is_correct = self.read(&after).is_ok_and(|document| edit.is_applied(&document));
+        ensure!(is_correct, "`{}` cannot be changed in this layout", edit.path.join("."));
+        Ok(in_style_of(text, &after))
+    }
+
+    /// Takes an edit out of a text that the user has changed since, and puts back what `original` had in its place.
+    pub(super) fn undo(self, text: &str, edit: &Edit, original: &str) -> Result<String> {
+        if !edit.is_recognized(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
+            return Ok(text.to_owned());
+        }
+        let before = plain(text);
+        let original = plain(original);
+        let after = match (self, &edit.action, edit.path.as_slice()) {
+            (Format::Json, Action::Append(element), path) => json::remove_element(&before, path, element, &original)?,
+            (Format::Json, _, path) => json::restore(&before, path, &original)?,
+            (Format::Toml, _, [table, name]) => toml::restore(&before, table, name, &original)?,
+            (Format::Lines, Action::Append(Value::String(line)), []) => {
+                join_lines(before.lines().filter(|other| other != line))
+            }
+            _ => bail!("this format does not support the change of `{}`", edit.path.join(".")),
+        };
+        ensure!(self.read(&after).is_ok(), "`{}` cannot be removed from this layout", edit.path.join("."));
+        Ok(in_style_of(text, &after))
+    }
+}
+
+/// Returns the fields of an entry in the order in which they are written: type, identifying keys, all others.
+pub(super) fn in_reading_order(entry: &Map<String, Value>) -> Vec<(&String, &Value)> {
+    let mut fields: Vec<_> = entry.iter().collect();
+    let rank = |key: &str| IDENTIFYING_KEYS.iter().position(|other| *other == key).unwrap_or(usize::MAX);
+    fields.sort_by_key(|(key, _)| (*key != "type", rank(key)));
+    fields
+}
+
+fn plain(text: &str) -> String {
+    text.trim_start_matches(BYTE_ORDER_MARK).replace("\r\n", "\n")
+}
+
+fn join_lines<'a>(lines: impl Iterator<Item = &'a str>) -> String {
+    lines.flat_map(|line| [line, "\n"]).collect()
+}
+
+/// Gives `changed` the byte order mark of `model`, its ending for each line, and its lack of a final line ending.
+fn in_style_of(model: &str, changed: &str) -> String {
+    let body = model.trim_start_matches(BYTE_ORDER_MARK);
+    let mut result = model[..model.len() - body.len()].to_owned();
+    let endings: Vec<&str> = body
+        .split_inclusive('\n')
+        .filter(|line| line.ends_with('\n'))
+        .map(|line| if line.ends_with("\r\n") { "\r\n" } else { "\n" })
+        .collect();
+    let old_lines: Vec<&str> = body.lines().collect();
+    let new_lines: Vec<&str> = changed.lines().collect();
+    let mut ending = "";
+    for change in TextDiff::from_slices(&old_lines, &new_lines).iter_all_changes() {
+        let Some(index) = change.new_index() else { continue };
+        result.extend([ending, new_lines[index]]);
+        ending = change.old_index().and_then(|index| endings.get(index)).or(endings.first()).copied().unwrap_or("\n");
+    }
+    if body.is_empty() || body.ends_with('\n') {
+        result.push_str(ending);
+    }
+    result
+}

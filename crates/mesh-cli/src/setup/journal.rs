@@ -1,0 +1,109 @@
+//! The record of all that `setup` has changed on this machine. It holds no secrets.
+//!
+//! The journal lists edits by file and not by workspace, because several agents can share one file of an editor.
+//! It is deleted when the last workspace is removed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use serde::{Deserialize, Serialize};
+
+use super::{Edit, Format, Options, files};
+use crate::slot::Slot;
+use crate::workspace::Machine;
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Journal {
+    /// The workspaces; the one that was used last is at the end.
+    pub workspaces: Vec<WorkspaceRecord>,
+    pub(super) files: BTreeMap<PathBuf, FileRecord>,
+    pub(super) created_folders: BTreeSet<PathBuf>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct WorkspaceRecord {
+    pub folder: PathBuf,
+    pub meshwork: String,
+    pub agent: String,
+    /// The editors that are set up; the one that was used last is at the end.
+    pub editors: Vec<EditorRecord>,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct EditorRecord {
+    pub name: String,
+    pub address: String,
+    pub options: Options,
+    /// The Conclave program that the editor's files name.
+    pub program: PathBuf,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct FileRecord {
+    pub format: Format,
+    /// The copy of the file from before the first edit, or `None` if `setup` created the file.
+    pub copy: Option<PathBuf>,
+    /// The edits that lead from the copy to the file as `setup` left it.
+    pub edits: Vec<(Owner, Edit)>,
+}
+
+/// A group of edits that are made and taken back together.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(super) struct Owner {
+    pub workspace: PathBuf,
+    pub part: Part,
+}
+
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Part {
+    WorkspaceFile,
+    Instructions,
+    Editor(String),
+    /// The deletion of an entry of the old package.
+    OldEntry {
+        editor: String,
+        name: String,
+    },
+}
+
+impl Journal {
+    pub(crate) fn load(machine: &Machine) -> Result<Journal> {
+        let load = || -> Result<Journal> {
+            Ok(files::read(&machine.journal)?.map(|text| serde_json::from_str(&text)).transpose()?.unwrap_or_default())
+        };
+        load().map_err(|error| files::unusable(&machine.journal, &error))
+    }
+
+    pub(crate) fn workspace(&self, folder: &Path) -> Option<&WorkspaceRecord> {
+        self.workspaces.iter().find(|record| record.folder == folder)
+    }
+}
+
+impl WorkspaceRecord {
+    pub(crate) fn slot(&self) -> Result<Slot> {
+        Slot::new(&self.meshwork, &self.agent)
+    }
+
+    pub(crate) fn is_for(&self, slot: &Slot) -> bool {
+        self.meshwork == slot.mesh && self.agent == slot.agent
+    }
+
+    pub(crate) fn editor(&self, name: &str) -> Option<&EditorRecord> {
+        self.editors.iter().find(|editor| editor.name == name)
+    }
+}
+
+impl FileRecord {
+    pub fn edit_list(&self) -> Vec<Edit> {
+        self.edits.iter().map(|(_, edit)| edit.clone()).collect()
+    }
+
+    /// Replaces the edits of `owner` where they stand, so that the entries of a file keep their order.
+    pub fn replace(&mut self, owner: &Owner, edits: &[Edit]) {
+        let index = self.edits.iter().position(|(other, _)| other == owner).unwrap_or(self.edits.len());
+        self.edits.retain(|(other, _)| other != owner);
+        self.edits.splice(index..index, edits.iter().map(|edit| (owner.clone(), edit.clone())));
+    }
+}

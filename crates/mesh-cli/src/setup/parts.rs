@@ -1,0 +1,121 @@
+//! Plans the parts of a workspace: the editor's entry, the workspace file and the instructions for the agent.
+
+use std::path::Path;
+
+use anyhow::{Result, bail, ensure};
+use serde_json::json;
+
+use super::journal::{EditorRecord, Owner, Part, WorkspaceRecord};
+use super::{Edit, FileEdits, Format, Plan, Request};
+use crate::Program;
+use crate::editors::{Editor, entry};
+use crate::workspace::{self, Machine, Workspace};
+
+/// The files in which editors look for instructions.
+const INSTRUCTION_FILES: [&str; 2] = ["AGENTS.md", "CLAUDE.md"];
+
+/// Plans the workspace and the editor's entry.
+pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -> Result<Plan> {
+    let Request { slot, folder, editor, .. } = request;
+    ensure!(!folder.exists() || folder.is_dir(), "{} is not a folder; name another one with --dir", folder.display());
+    let mut plan = Plan::new(machine)?;
+    let mut record = take_record(&mut plan, folder).unwrap_or_else(|| WorkspaceRecord {
+        folder: folder.clone(),
+        meshwork: slot.mesh.clone(),
+        agent: slot.agent.clone(),
+        editors: Vec::new(),
+    });
+    let occupant = match Workspace::read(folder)? {
+        Some(workspace) if record.is_for(slot) => workspace.slot,
+        _ => record.slot()?,
+    };
+    if occupant != *slot {
+        bail!(
+            "{} is the workspace of {occupant}; name another folder with --dir, or first run `{} --remove`",
+            folder.display(),
+            super::command_line(program, &occupant, folder),
+        );
+    }
+    plan.replace(&owner(folder, Part::Editor(editor.name.to_owned())), entry::edits(machine, program, request)?)?;
+    if *folder == machine.workspace_folder(slot, None)? {
+        let line = format!("You are the agent `{}` of the meshwork `{}`.", slot.agent, slot.mesh);
+        let edit = Edit::append(&[], json!(format!("{line} Begin with the tool `meshcode_whoami`.")));
+        let file = |name| FileEdits { path: folder.join(name), format: Format::Lines, edits: vec![edit.clone()] };
+        plan.replace(&owner(folder, Part::Instructions), INSTRUCTION_FILES.map(file).into())?;
+    }
+    record.editors.retain(|other| other.name != editor.name);
+    record.editors.push(EditorRecord {
+        name: editor.name.to_owned(),
+        address: request.address.clone(),
+        options: request.options,
+        program: program.path.clone(),
+    });
+    put_record(&mut plan, record)?;
+    Ok(plan)
+}
+
+/// Plans what [`install`] does, and the deletion of the entry `name` from the editor's file.
+pub(crate) fn install_instead_of(machine: &Machine, program: &Program, request: &Request, name: &str) -> Result<Plan> {
+    let Request { slot, folder, editor, .. } = request;
+    let mut plan = install(machine, program, request)?;
+    if name != editor.entry_name(slot) {
+        let edits = vec![Edit::delete(&[editor.servers_key, name])];
+        let part = Part::OldEntry { editor: editor.name.to_owned(), name: name.to_owned() };
+        let file = FileEdits { path: editor.file(machine, folder), format: editor.format, edits };
+        plan.replace(&owner(folder, part), vec![file])?;
+    }
+    Ok(plan)
+}
+
+/// Plans to note that an editor which is set up already is the last one that was used.
+pub(crate) fn mark_as_last(machine: &Machine, folder: &Path, editor: &Editor) -> Result<Plan> {
+    let mut plan = Plan::new(machine)?;
+    if let Some(mut record) = take_record(&mut plan, folder) {
+        record.editors.sort_by_key(|other| other.name == editor.name);
+        put_record(&mut plan, record)?;
+    }
+    Ok(plan)
+}
+
+/// Plans to take back the changes for one editor, or for all. The workspace's own files go with its last editor.
+pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor>) -> Result<Plan> {
+    let mut plan = Plan::new(machine)?;
+    let Some(mut record) = take_record(&mut plan, folder) else { return Ok(plan) };
+    record.editors.retain(|other| editor.is_some_and(|editor| other.name != editor.name));
+    let mut owners = Vec::new();
+    for (owner, _) in plan.journal.files.values().flat_map(|file| file.edits.iter().rev()) {
+        let is_needed = match &owner.part {
+            Part::Editor(editor) | Part::OldEntry { editor, .. } => record.editor(editor).is_some(),
+            Part::WorkspaceFile | Part::Instructions => !record.editors.is_empty(),
+        };
+        if owner.workspace == folder && !is_needed && !owners.contains(owner) {
+            owners.push(owner.clone());
+        }
+    }
+    for owner in owners {
+        plan.replace(&owner, Vec::new())?;
+    }
+    put_record(&mut plan, record)?;
+    Ok(plan)
+}
+
+fn owner(folder: &Path, part: Part) -> Owner {
+    Owner { workspace: folder.to_owned(), part }
+}
+
+fn take_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceRecord> {
+    let index = plan.journal.workspaces.iter().position(|record| record.folder == folder)?;
+    Some(plan.journal.workspaces.remove(index))
+}
+
+/// Records a workspace as the last one used and plans its workspace file, unless it has no editor left.
+fn put_record(plan: &mut Plan, record: WorkspaceRecord) -> Result<()> {
+    let Some(last) = record.editors.last() else { return Ok(()) };
+    let fields =
+        [("meshwork", &record.meshwork), ("agent", &record.agent), ("address", &last.address), ("editor", &last.name)];
+    let edits = fields.map(|(key, value)| Edit::set(&[key], json!(value))).into();
+    let file = FileEdits { path: record.folder.join(workspace::FILE_NAME), format: Format::Json, edits };
+    plan.replace(&owner(&record.folder, Part::WorkspaceFile), vec![file])?;
+    plan.journal.workspaces.push(record);
+    Ok(())
+}

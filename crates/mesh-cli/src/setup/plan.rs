@@ -1,0 +1,259 @@
+//! Computes the new content of files in memory, shows it as a diff, and writes all of it or nothing.
+//!
+//! A file is *untouched* if its recorded edits, applied to its copy, give exactly its content. An untouched file is
+//! computed anew from the copy, which is why `--remove` restores it byte for byte. In a file that the user has changed,
+//! only the edits themselves are applied or undone.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Permissions};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use similar::TextDiff;
+
+use super::journal::{FileRecord, Journal, Owner};
+use super::{Edit, Format, files};
+use crate::workspace::{self, Machine};
+
+/// Unchanged lines shown around a change. There are few, because other entries can hold secrets.
+const CONTEXT_LINES: usize = 1;
+
+/// The edits that one file shall have.
+pub(crate) struct FileEdits {
+    pub path: PathBuf,
+    pub format: Format,
+    pub edits: Vec<Edit>,
+}
+
+pub(crate) struct Plan {
+    pub(super) journal: Journal,
+    journal_path: PathBuf,
+    changes: BTreeMap<PathBuf, Change>,
+}
+
+/// The content of a file before and after; `None` means that the file does not exist.
+struct Change {
+    before: Option<String>,
+    after: Option<String>,
+    permissions: Option<Permissions>,
+    step: Step,
+}
+
+/// The order of writing. A copy exists for as long as the file differs from it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Step {
+    CreateCopy,
+    File,
+    Journal,
+    DeleteCopy,
+}
+
+/// The file as it was before the first edit.
+enum Original {
+    Absent,
+    Text(String),
+    /// The user deleted or damaged the copy.
+    Unknown,
+}
+
+impl Plan {
+    pub(super) fn new(machine: &Machine) -> Result<Plan> {
+        let journal_path = files::resolve(&machine.journal)?;
+        Ok(Plan { journal: Journal::load(machine)?, journal_path, changes: BTreeMap::new() })
+    }
+
+    /// Makes `wanted` the only edits of `owner`, and takes its other edits back.
+    pub(super) fn replace(&mut self, owner: &Owner, wanted: Vec<FileEdits>) -> Result<()> {
+        let mut by_path = BTreeMap::new();
+        for (path, record) in &self.journal.files {
+            if record.edits.iter().any(|(other, _)| other == owner) {
+                by_path.insert(path.clone(), (record.format, Vec::new()));
+            }
+        }
+        for file in wanted {
+            by_path.entry(files::resolve(&file.path)?).or_insert((file.format, Vec::new())).1.extend(file.edits);
+        }
+        for (path, (format, edits)) in by_path {
+            self.replace_in_file(&path, format, owner, &edits).map_err(|error| files::unusable(&path, &error))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the changes to the user's files as a unified diff, which is empty if there are none.
+    pub(crate) fn diff(&self) -> String {
+        let diff = |(path, change): (&PathBuf, &Change)| {
+            let name = |text: &Option<String>| text.as_ref().map_or("/dev/null".into(), |_| path.to_string_lossy());
+            let before = change.before.as_deref().unwrap_or_default();
+            let after = change.after.as_deref().unwrap_or_default();
+            let lines = TextDiff::from_lines(before, after);
+            let header = (name(&change.before), name(&change.after));
+            lines.unified_diff().context_radius(CONTEXT_LINES).header(&header.0, &header.1).to_string()
+        };
+        self.changes_of(Step::File).map(diff).collect()
+    }
+
+    /// Returns the paths of the copies that the plan creates.
+    pub(super) fn new_copies(&self) -> impl Iterator<Item = &PathBuf> {
+        self.changes_of(Step::CreateCopy).map(|(path, _)| path)
+    }
+
+    /// Returns true if the plan only creates files in `folder` or updates its workspace file.
+    pub(super) fn only_adds_to(&self, folder: &Path) -> bool {
+        self.changes_of(Step::File).all(|(path, change)| {
+            path.starts_with(folder) && (change.before.is_none() || path.ends_with(workspace::FILE_NAME))
+        })
+    }
+
+    /// Writes all files. After a failure, the files that were written already get their old content back.
+    pub(super) fn commit(mut self) -> Result<()> {
+        self.stage_journal()?;
+        let mut changes: Vec<_> = self.changes.iter().filter(|(_, change)| change.before != change.after).collect();
+        changes.sort_by_key(|(_, change)| change.step);
+        let result = changes.iter().enumerate().try_for_each(|(index, (path, change))| {
+            let result = files::write(path, change.after.as_deref(), change.permissions.as_ref());
+            if result.is_err() {
+                for (path, change) in changes[..index].iter().rev() {
+                    // The first error is the one to report.
+                    let _ = files::write(path, change.before.as_deref(), change.permissions.as_ref());
+                }
+            }
+            result.with_context(|| format!("cannot write {}; check the permissions of its folder", path.display()))
+        });
+        for folder in self.journal.created_folders.iter().rev() {
+            // This fails for a folder that still holds files, which must stay.
+            let _ = fs::remove_dir(folder);
+        }
+        result
+    }
+
+    fn changes_of(&self, step: Step) -> impl Iterator<Item = (&PathBuf, &Change)> {
+        self.changes.iter().filter(move |(_, change)| change.step == step && change.before != change.after)
+    }
+
+    fn replace_in_file(&mut self, path: &Path, format: Format, owner: &Owner, wanted: &[Edit]) -> Result<()> {
+        let current = self.read(path)?;
+        let known = self.journal.files.remove(path);
+        let is_first_edit = known.is_none();
+        let mut record = known.unwrap_or(FileRecord { format, copy: None, edits: Vec::new() });
+        let copy = record.copy.as_ref().map(|copy| self.read(copy).ok().flatten());
+        let original = match (copy, &current) {
+            (None, Some(text)) if is_first_edit => Original::Text(text.clone()),
+            (Some(Some(text)), _) if format.read(&text).is_ok() => Original::Text(text),
+            (Some(_), Some(_)) => Original::Unknown,
+            _ => Original::Absent,
+        };
+        if matches!(original, Original::Absent) {
+            record.copy = None;
+        }
+        let old_edits = record.edit_list();
+        record.replace(owner, wanted);
+        let after = if original.with(format, &old_edits).is_ok_and(|text| text == current) {
+            original.with(format, &record.edit_list())?
+        } else {
+            edit_in_place(&record, current.clone(), &original, &old_edits, wanted)?
+        };
+        if is_first_edit && after == current {
+            return Ok(());
+        }
+        let permissions = fs::metadata(path).ok().map(|metadata| metadata.permissions());
+        ensure!(after == current || !permissions.as_ref().is_some_and(Permissions::readonly), "the file is read-only");
+        if is_first_edit && current.is_some() {
+            let copy = unused_copy_path(path);
+            self.stage(&copy, current, permissions.clone(), Step::CreateCopy)?;
+            record.copy = Some(copy);
+        }
+        self.stage(path, after, permissions, Step::File)?;
+        if !record.edits.is_empty() {
+            self.journal.files.insert(path.to_owned(), record);
+        } else if let (Some(copy), Original::Text(_)) = (&record.copy, original) {
+            self.stage(copy, None, None, Step::DeleteCopy)?;
+        }
+        Ok(())
+    }
+
+    /// Reads a file as it will be after the changes that are planned so far.
+    fn read(&self, path: &Path) -> Result<Option<String>> {
+        self.changes.get(path).map_or_else(|| files::read(path), |change| Ok(change.after.clone()))
+    }
+
+    fn stage(
+        &mut self,
+        path: &Path,
+        after: Option<String>,
+        permissions: Option<Permissions>,
+        step: Step,
+    ) -> Result<()> {
+        let before = match self.changes.remove(path) {
+            Some(change) => change.before,
+            None => files::read(path)?,
+        };
+        self.changes.insert(path.to_owned(), Change { before, after, permissions, step });
+        Ok(())
+    }
+
+    fn stage_journal(&mut self) -> Result<()> {
+        let path = self.journal_path.clone();
+        if self.journal.workspaces.is_empty() && self.journal.files.is_empty() {
+            return self.stage(&path, None, None, Step::Journal);
+        }
+        let written = self.changes.iter().filter(|(_, change)| change.after.is_some()).map(|(path, _)| path);
+        let missing = written.chain([&path]).flat_map(|path| path.ancestors().skip(1)).filter(|path| !path.exists());
+        self.journal.created_folders.retain(|folder| folder.exists());
+        self.journal.created_folders.extend(missing.map(Path::to_owned));
+        let text =
+            serde_json::to_string_pretty(&self.journal).context("cannot record the paths; use paths in UTF-8")?;
+        self.stage(&path, Some(text + "\n"), None, Step::Journal)
+    }
+}
+
+impl Original {
+    /// Returns the content that the original has after `edits`.
+    fn with(&self, format: Format, edits: &[Edit]) -> Result<Option<String>> {
+        ensure!(!matches!(self, Original::Unknown), "the copy of the file is missing");
+        apply_all(format, self.text().map(str::to_owned), edits)
+    }
+
+    fn text(&self) -> Option<&str> {
+        match self {
+            Original::Text(text) => Some(text),
+            Original::Absent | Original::Unknown => None,
+        }
+    }
+}
+
+fn apply_all(format: Format, text: Option<String>, edits: &[Edit]) -> Result<Option<String>> {
+    edits.iter().try_fold(text, |text, edit| format.apply(&text.unwrap_or_default(), edit).map(Some))
+}
+
+/// Undoes the edits that `record` no longer has and applies `wanted`, in a file that the user has changed.
+fn edit_in_place(
+    record: &FileRecord,
+    current: Option<String>,
+    original: &Original,
+    old_edits: &[Edit],
+    wanted: &[Edit],
+) -> Result<Option<String>> {
+    let Some(mut text) = current else { return apply_all(record.format, None, wanted) };
+    let remaining = record.edit_list();
+    for edit in old_edits.iter().filter(|edit| !remaining.contains(edit)) {
+        text = match remaining.iter().rfind(|other| other.has_same_target(edit)) {
+            Some(successor) => record.format.apply(&text, successor)?,
+            None => record.format.undo(&text, edit, original.text().unwrap_or_default())?,
+        };
+    }
+    let is_empty = matches!(text.split_whitespace().collect::<String>().as_str(), "" | "{}");
+    let is_unneeded = is_empty && remaining.is_empty() && matches!(original, Original::Absent);
+    apply_all(record.format, Some(text).filter(|_| !is_unneeded), wanted)
+}
+
+/// Returns `FILE.before-conclave`, with a number at the end if a file of that name exists.
+fn unused_copy_path(path: &Path) -> PathBuf {
+    let first = path.with_added_extension("before-conclave");
+    let mut candidate = first.clone();
+    let mut number = 1;
+    while candidate.symlink_metadata().is_ok() {
+        number += 1;
+        candidate = first.with_added_extension(number.to_string());
+    }
+    candidate
+}

@@ -1,0 +1,143 @@
+//! The files and entries that each editor gets.
+
+use serde_json::{Value, json};
+
+use super::{Home, read};
+use crate::setup::{Options, Request, parts};
+use crate::workspace::Workspace;
+
+const ADDRESS: &str = "http://127.0.0.1:7400";
+
+fn with_options(home: &Home, editor: &str, options: Options) -> Request {
+    let request = Request { options, ..home.request(editor) };
+    home.install(&request).unwrap();
+    request
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn each_editor_gets_the_bridge_in_its_own_file_with_its_hold_and_time_limit() {
+    let shared = "/mcpServers/mesh-shop-backend";
+    let codex = json!({"tool_timeout_sec": 3600, "env_vars": ["CONCLAVE_MESH_KEY"]});
+    for (editor, file, pointer, hold, mut expected) in [
+        ("claude-code", "my project/.mcp.json", "/mcpServers/mesh", "3600", json!({"timeout": 3_700_000})),
+        ("cursor", "my project/.cursor/mcp.json", "/mcpServers/mesh", "50", json!({})),
+        ("cline", ".cline/data/settings/cline_mcp_settings.json", shared, "3590", json!({"timeout": 3600})),
+        ("vscode", "my project/.vscode/mcp.json", "/servers/mesh", "50", json!({"type": "stdio"})),
+        ("windsurf", "my project/.devin/mcp_config.json", "/mcpServers/mesh", "50", json!({})),
+        ("windsurf-legacy", ".codeium/windsurf/mcp_config.json", shared, "50", json!({})),
+        ("codex", "my project/.codex/config.toml", "/mcp_servers/mesh", "3590", codex),
+        ("claude-desktop", ".config/Claude/claude_desktop_config.json", shared, "50", json!({})),
+    ] {
+        let home = Home::new();
+        let request = with_options(&home, editor, Options::default());
+        expected["command"] = json!(home.program.path);
+        expected["args"] = json!(["mesh", "serve", "shop/backend", "--hold", hold, "--address", ADDRESS]);
+        let document = request.editor.format.read(&read(&home.machine.home.join(file))).unwrap();
+        assert_eq!(document.pointer(pointer), Some(&expected), "{editor}");
+    }
+}
+
+#[test]
+fn http_entries_name_the_address_and_only_the_variable_of_the_key() {
+    let url = |hold: u32| format!("{ADDRESS}/mcp?mesh=shop&agent=backend&hold={hold}");
+    let headers = json!({"Authorization": "Bearer ${env:CONCLAVE_MESH_KEY}"});
+    let options = Options { http: true, ..Options::default() };
+    let home = Home::new();
+    for (editor, expected) in [
+        ("cursor", json!({"url": url(50), "headers": headers})),
+        ("cline", json!({"type": "streamableHttp", "url": url(3590), "headers": headers, "timeout": 3600})),
+        ("vscode", json!({"type": "http", "url": url(50), "headers": headers})),
+        ("windsurf", json!({"url": url(50), "headers": headers})),
+        ("windsurf-legacy", json!({"serverUrl": url(50), "headers": headers})),
+        ("codex", json!({"url": url(3590), "bearer_token_env_var": "CONCLAVE_MESH_KEY", "tool_timeout_sec": 3600})),
+    ] {
+        assert_eq!(home.entry(&with_options(&home, editor, options)), Some(expected), "{editor}");
+    }
+    let error = home.install(&Request { options, ..home.request("claude-desktop") }).unwrap_err();
+    assert!(error.to_string().contains("leave out --http"), "{error}");
+}
+
+#[cfg(unix)]
+#[test]
+fn shell_gets_the_right_words_from_helper_and_hook_if_the_path_has_spaces_and_quotes() {
+    let mut home = Home::new();
+    home.program.path = "/opt/Ann's \"best\" $tools/conclave".into();
+    let request = with_options(&home, "claude-code", Options { http: true, hook: true, approve: false });
+    let words = |command: &Value| {
+        let script = format!("printf '%s|' {}", command.as_str().unwrap());
+        String::from_utf8(std::process::Command::new("sh").args(["-c", &script]).output().unwrap().stdout).unwrap()
+    };
+    let program = home.program.path.display();
+    let entry = home.entry(&request).unwrap();
+    assert_eq!(entry["type"], "http");
+    assert_eq!(words(&entry["headersHelper"]), format!("{program}|mesh|headers|shop/backend|--address|{ADDRESS}|"));
+    let settings: Value = serde_json::from_str(&read(&home.project.join(".claude/settings.json"))).unwrap();
+    assert_eq!(words(&settings["hooks"]["Stop"][0]["hooks"][0]["command"]), format!("{program}|mesh|hook|"));
+}
+
+#[test]
+fn approve_allows_every_tool_but_take_over() {
+    let home = Home::new();
+    let options = Options { approve: true, ..Options::default() };
+    with_options(&home, "claude-code", options);
+    let settings: Value = serde_json::from_str(&read(&home.project.join(".claude/settings.json"))).unwrap();
+    let cline = home.entry(&with_options(&home, "cline", options)).unwrap();
+    for (list, wait) in
+        [(&settings["permissions"]["allow"], "mcp__mesh__meshcode_wait"), (&cline["autoApprove"], "meshcode_wait")]
+    {
+        assert_eq!(list.as_array().unwrap().len(), 19);
+        assert!(list.as_array().unwrap().contains(&json!(wait)) && !list.to_string().contains("take_over"));
+    }
+    let codex = home.entry(&with_options(&home, "codex", options)).unwrap();
+    assert_eq!(codex["default_tools_approval_mode"], "approve");
+    assert_eq!(codex["tools"]["meshcode_take_over"]["approval_mode"], "prompt");
+
+    with_options(&home, "claude-code", Options::default());
+    assert!(!home.project.join(".claude").exists());
+}
+
+#[test]
+fn entry_for_an_https_address_names_the_ca_file() {
+    let mut home = Home::new();
+    home.machine.tls_ca = Some("/etc/ca.pem".into());
+    let request = Request { address: "https://127.0.0.1:7400".to_owned(), ..home.request("cursor") };
+    home.install(&request).unwrap();
+    assert_eq!(home.entry(&request).unwrap()["env"], json!({"CONCLAVE_TLS_CA": "/etc/ca.pem"}));
+}
+
+#[test]
+fn only_the_agents_own_workspace_gets_instructions() {
+    let home = Home::new();
+    let own = home.own_request("codex", "tester");
+    home.install(&own).unwrap();
+    home.install(&home.request("codex")).unwrap();
+    for name in ["AGENTS.md", "CLAUDE.md"] {
+        let text = read(&own.folder.join(name));
+        assert!(text.lines().count() == 1 && text.contains("`tester`") && text.contains("meshcode_whoami"), "{text}");
+        assert!(!home.project.join(name).exists());
+    }
+    let workspace = Workspace::read(&own.folder).unwrap().unwrap();
+    assert_eq!((workspace.slot.to_string().as_str(), workspace.address.as_str()), ("shop/tester", ADDRESS));
+    assert_eq!(workspace.editor.as_deref(), Some("codex"));
+}
+
+#[test]
+fn workspace_of_another_agent_is_refused() {
+    let home = Home::new();
+    home.install(&home.request("cursor")).unwrap();
+    let other = Request { folder: home.project.clone(), ..home.own_request("codex", "tester") };
+    assert!(home.install(&other).unwrap_err().to_string().contains("is the workspace of shop/backend"));
+}
+
+#[test]
+fn plan_writes_nothing_and_tells_whether_it_only_adds_to_the_workspace() {
+    let home = Home::new();
+    super::write(&home.file(&home.request("cursor")), "{}");
+    let before = home.snapshot();
+    for (editor, only_adds) in [("codex", true), ("cursor", false), ("cline", false)] {
+        let plan = parts::install(&home.machine, &home.program, &home.request(editor)).unwrap();
+        assert_eq!(plan.only_adds_to(&home.project), only_adds, "{editor}");
+    }
+    assert_eq!(home.snapshot(), before);
+}
