@@ -1,0 +1,135 @@
+//! Makes sure that only one window at a time speaks for an agent.
+//!
+//! The record `live` names that window. Every transaction of a window has the record's revision as a condition, so a
+//! window that was replaced cannot write, whatever its gateway still believes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use crate::board::Board;
+use crate::caller::Caller;
+use crate::error::{Code, Error, Result};
+use crate::meshwork::Meshwork;
+use crate::mirror::Seat;
+use crate::records::{Live, key};
+use crate::room::{Stored, format_time, revision_of};
+use crate::shared::Shared;
+use crate::transaction::Transaction;
+
+/// A window renews its lease once this fraction of it has passed: once a minute by default.
+pub(crate) const RENEWALS_PER_LEASE: u32 = 5;
+/// Minimum time between two writes of an agent's `activity` record.
+const ACTIVITY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A caller that acts as one agent.
+pub(crate) struct Actor {
+    pub caller: Arc<Caller>,
+    pub meshwork: Meshwork,
+    pub agent: String,
+    pub seat: Arc<Seat>,
+    /// The caller's window, as it is stored once it is live. `None` for the command line, which has no window.
+    pub window: Option<Live>,
+}
+
+impl Actor {
+    /// Checks that the caller may act as the agent. A guest may omit the names.
+    pub async fn new(caller: Arc<Caller>, meshwork: &str, agent: Option<&str>, window: Option<Live>) -> Result<Actor> {
+        let meshwork = caller.open(meshwork).await?;
+        let agent = match (caller.own_agent(&meshwork)?, agent) {
+            (Some(own), Some(named)) if own != named => {
+                return Err(Error::new(Code::Forbidden, format!("this key is only for the agent {own}")));
+            }
+            (Some(own), _) => own,
+            (None, Some(named)) => named.to_owned(),
+            (None, None) => return Err(Error::invalid("agent", "is missing; the address needs ?mesh=M&agent=A")),
+        };
+        meshwork.read(|board| board.agent(&agent).map(drop))?;
+        Ok(Actor { seat: meshwork.mirror.seat(&agent), caller, meshwork, agent, window })
+    }
+
+    pub fn window_id(&self) -> &str {
+        self.window.as_ref().map_or("", |live| &live.window)
+    }
+
+    /// Returns the agent's `live` record if it names this window.
+    pub fn own_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
+        board.live.get(&self.agent).filter(|live| live.value.window == self.window_id())
+    }
+
+    /// Returns the agent's `live` record if it names another window.
+    pub fn other_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
+        board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
+    }
+
+    /// Refuses a guest that was revoked, and a window that is not allowed to speak.
+    pub fn check(&self, board: &Board) -> Result<()> {
+        self.require_membership(board, &mut Transaction::default())?;
+        let Some(other) = self.other_lease(board) else { return Ok(()) };
+        let message = format!(
+            "{} is live in another window; stop, or ask your user whether to call meshcode_take_over",
+            self.agent
+        );
+        Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", describe(other)))
+    }
+
+    /// Makes the transaction depend on the guest's membership.
+    pub fn require_membership(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
+        if board.identity.is_none() {
+            return Err(crate::meshwork::unknown(self.meshwork.name()));
+        }
+        if let Some(member) = &self.caller.member {
+            transaction.require(&key::member(member), board.members.get(member).ok_or_else(Error::revoked)?.revision);
+        }
+        Ok(())
+    }
+
+    /// Makes the transaction depend on this window being the live one. Takes the lease if it is free, and renews it
+    /// when that is due.
+    pub fn guard(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
+        self.check(board)?;
+        self.require_membership(board, transaction)?;
+        let Some(window) = &self.window else { return Ok(()) };
+        let shared = &self.caller.shared;
+        match self.own_lease(board) {
+            Some(lease) if lease.age() < shared.window_ttl() / RENEWALS_PER_LEASE => {
+                transaction.require(&key::live(&self.agent), lease.revision);
+            }
+            _ => grant_lease(shared, board, &self.agent, window, transaction),
+        }
+        Ok(())
+    }
+
+    /// Like [`Actor::guard`], and also lets the status board show that the agent is working.
+    pub fn guard_work(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
+        self.guard(board, transaction)?;
+        let is_recent = |noted: &Stored<String>| noted.value == self.window_id() && noted.age() < ACTIVITY_INTERVAL;
+        if self.window.is_some() && !board.activity.get(&self.agent).is_some_and(is_recent) {
+            transaction.put(&key::activity(&self.agent), &self.window_id());
+        }
+        Ok(())
+    }
+}
+
+/// Plans to give or renew a window's lease, and to renew the agent's claims unless they have ended.
+pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &Live, transaction: &mut Transaction) {
+    transaction.require(&key::live(agent), revision_of(board.live.get(agent)));
+    transaction.put_for(&key::live(agent), window, shared.window_ttl());
+    if let Some(claims) = board.claims.get(agent) {
+        transaction.require(&key::claims(agent), claims.revision);
+        transaction.put_for(&key::claims(agent), &claims.value, shared.options.claim_ttl);
+    }
+}
+
+/// Plans to end the lease of an agent's live window, and with it the window's wait.
+pub(crate) fn end_lease(agent: &str, lease: &Stored<Live>, transaction: &mut Transaction) {
+    transaction.require(&key::live(agent), lease.revision);
+    transaction.delete(&key::live(agent));
+    transaction.delete(&key::wait(agent));
+}
+
+/// Describes a live window for other windows.
+pub(crate) fn describe(lease: &Stored<Live>) -> Value {
+    json!({"client": lease.value.client, "seen": format_time(lease.time)})
+}

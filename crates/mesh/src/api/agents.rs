@@ -1,0 +1,66 @@
+//! Lets a person look at an agent and speak for it, without taking its window or confirming its messages.
+
+use std::sync::Arc;
+
+use http::Uri;
+use serde_json::json;
+
+use super::body::Fields;
+use super::number_in_query;
+use crate::actor::{Actor, describe as describe_window, end_lease};
+use crate::board::Page;
+use crate::caller::Caller;
+use crate::catalog;
+use crate::error::{Error, Result};
+use crate::records::key;
+use crate::tools::{self, Answer, Arguments, fields, messages};
+
+const MAX_READ_LIMIT: u64 = 100;
+
+pub(super) async fn describe(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Result<Answer> {
+    let meshwork = Actor::new(caller, meshwork, Some(agent), None).await?.meshwork;
+    let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
+    meshwork.read(|board| {
+        Ok(fields(json!({
+            "name": agent,
+            "role": board.agent(agent)?.value.role,
+            "launch_prompt": prompt.map(|prompt| prompt.value),
+            "unread": board.unread(agent),
+            "live": board.live.get(agent).map(describe_window),
+        })))
+    })
+}
+
+/// Returns the agent's newest messages, or the first ones after the id in the query parameter `after`.
+pub(super) async fn read(caller: Arc<Caller>, meshwork: &str, agent: &str, uri: &Uri) -> Result<Answer> {
+    let after = number_in_query(uri, "after")?;
+    let limit = number_in_query(uri, "limit")?.unwrap_or(messages::DEFAULT_READ_LIMIT);
+    if !(1..=MAX_READ_LIMIT).contains(&limit) {
+        return Err(Error::invalid("limit", format!("must be 1 to {MAX_READ_LIMIT}")));
+    }
+    let meshwork = Actor::new(caller, meshwork, Some(agent), None).await?.meshwork;
+    let mut page = meshwork.read(|board| match after {
+        Some(after) => Page::of(board.history(agent).filter(|letter| letter.id > after), limit as usize),
+        None => Page::of(board.history(agent).rev(), limit as usize),
+    });
+    page.letters.sort_by_key(|letter| letter.id);
+    Ok(fields(json!({"messages": messages::load(&meshwork, &page, 0).await?})))
+}
+
+pub(super) async fn send(caller: Arc<Caller>, meshwork: &str, mut body: Fields) -> Result<Answer> {
+    let from = body.required_text("from", 63)?;
+    let arguments = Arguments::new(catalog::check_arguments("send", body.rest())?);
+    let actor = Actor::new(caller, meshwork, Some(&from), None).await?;
+    tools::call_as_agent(&actor, "send", &arguments, None).await
+}
+
+/// Ends the lease of the agent's live window, so that the next window that calls becomes live.
+pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Result<Answer> {
+    let actor = Actor::new(caller, meshwork, Some(agent), None).await?;
+    let freed = actor.meshwork.change_board(|board, transaction| {
+        actor.require_membership(board, transaction)?;
+        let lease = board.live.get(agent).inspect(|lease| end_lease(agent, lease, transaction));
+        Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))
+    });
+    freed.await
+}

@@ -1,0 +1,182 @@
+//! Streams a meshwork's log and changes as server-sent events, for consoles.
+//!
+//! The last event of each batch has an `id`, a revision. A client that reconnects passes it as `after` or as
+//! `Last-Event-ID`.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use conclave_client::{EventStream, Update, UpdateKind};
+use conclave_proto::v1::event::Kind;
+use conclave_proto::v1::{Entry, ErrorReason, Event, Topic, WatchRoomRequest};
+use http::Response;
+use http::request::Parts;
+use serde_json::{Value, json};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
+
+use super::number_in_query;
+use crate::caller::Caller;
+use crate::error::{Error, Result};
+use crate::meshwork::Meshwork;
+use crate::records::BOARD;
+use crate::room::format_time;
+use crate::tools::fields;
+use crate::web::{self, Body};
+
+/// Time between two checks of the caller's key. A revocation must end streams within two seconds.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Idle time after which a comment keeps proxies from closing the stream.
+const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
+/// Kinds of records that guests see.
+const FOR_GUESTS: [&str; 7] = ["agents", "live", "activity", "waits", "reports", "tasks", "pad"];
+/// Further kinds of records that owners see.
+const FOR_OWNERS: [&str; 6] = ["claims", "memory", "prompts", "members", "invites", "links"];
+
+struct Feed {
+    caller: Arc<Caller>,
+    meshwork: Meshwork,
+    stream: EventStream<WatchRoomRequest>,
+    checks: Interval,
+    last_sent: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Result<Response<Body>> {
+    let resumed = request.headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
+    let after_revision = resumed.or(number_in_query(&request.uri, "after")?).unwrap_or(0);
+    let (meshwork, shared) = (caller.open(name).await?, &caller.shared);
+    let _permit = shared.admit_wait()?;
+    let topics = vec![Topic::Messages.into(), Topic::State.into()];
+    let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
+    let stream = match shared.client(&shared.token(&caller.project)?)?.watch_room(watch).await {
+        Err(error) if error.reason == Some(ErrorReason::CursorAhead) => {
+            return Err(Error::invalid("after", "is higher than the meshwork's revision; start again with 0"));
+        }
+        stream => stream?,
+    };
+    let mut checks = interval(CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let feed = Box::new(Feed { caller, meshwork, stream, checks, last_sent: Instant::now(), _permit });
+    Ok(web::event_stream(futures::stream::unfold(feed, |mut feed| async {
+        let text = Box::pin(feed.next()).await?;
+        feed.last_sent = Instant::now();
+        Some((Bytes::from(text), feed))
+    })))
+}
+
+impl Feed {
+    /// Returns the next text to send, or `None` to end the stream.
+    async fn next(&mut self) -> Option<String> {
+        loop {
+            tokio::select! {
+                biased;
+                () = self.caller.shared.closing.cancelled() => return None,
+                _ = self.checks.tick() => {
+                    self.caller.check_key().await.ok()?;
+                    if self.last_sent.elapsed() >= COMMENT_INTERVAL {
+                        return Some(":\n\n".into());
+                    }
+                }
+                update = self.stream.next() => {
+                    let agent = self.caller.own_agent(&self.meshwork).ok()?;
+                    let text = format(update?.ok()?, agent.as_deref())?;
+                    if !text.is_empty() {
+                        return Some(text);
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Formats the events of an update that the reader may see. `guest` is the reader's agent if the reader is a guest.
+fn format(update: Update, guest: Option<&str>) -> Option<String> {
+    let events: Vec<(&str, Value)> = match update.kind {
+        UpdateKind::Live(_) => vec![("live", json!({"revision": update.revision}))],
+        UpdateKind::Gap(gap) => vec![("gap", json!({"from": gap.from_revision, "to": gap.to_revision}))],
+        UpdateKind::Events(batch) => batch.events().ok()?.iter().flat_map(|event| convert(event, guest)).collect(),
+    };
+    let last = events.len().saturating_sub(1);
+    let lines = events.iter().enumerate().map(|(index, (name, data))| {
+        let id =
+            if index == last && update.revision > 0 { format!("id: {}\n", update.revision) } else { String::new() };
+        format!("event: {name}\n{id}data: {data}\n\n")
+    });
+    Some(lines.collect())
+}
+
+fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
+    let change = |key: &str, entry: Option<&Entry>| {
+        let key = key.strip_prefix(BOARD).unwrap_or(key);
+        let (kind, _) = key.split_once('/')?;
+        let is_visible = FOR_GUESTS.contains(&kind) || (guest.is_none() && FOR_OWNERS.contains(&kind));
+        let value = |entry: &Entry| match kind {
+            "pad" => json!({"text": String::from_utf8_lossy(&entry.value), "by": entry.headers.get("by")}),
+            _ => serde_json::from_slice(&entry.value).unwrap_or_default(),
+        };
+        let data = || {
+            json!({
+                "revision": entry.map_or(event.revision, |entry| entry.revision),
+                "time": entry.map_or(event.time, |entry| entry.update_time).map(format_time),
+                "key": key,
+                "value": entry.map(value),
+                "version": entry.map(|entry| entry.version),
+            })
+        };
+        is_visible.then(|| ("change", Value::Object(fields(data()))))
+    };
+    match &event.kind {
+        Some(Kind::EntryChange(changed)) => Vec::from_iter(change(&changed.key, changed.entry.as_ref())),
+        Some(Kind::EntrySnapshot(part)) => {
+            part.entries.iter().filter_map(|entry| change(&entry.key, Some(entry))).collect()
+        }
+        Some(Kind::Message(message)) => {
+            let body: Value = serde_json::from_slice(&message.body).unwrap_or_default();
+            let is_visible = guest.is_none_or(|agent| is_for_guest(&message.r#type, &body, agent));
+            let data = json!({"revision": event.revision, "time": event.time.map(format_time), "type": message.r#type, "body": body});
+            Vec::from_iter(is_visible.then_some(("log", data)))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Guests see the team's reports and messages, but not the messages of other agents that cross a link.
+fn is_for_guest(kind: &str, body: &Value, agent: &str) -> bool {
+    let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
+    kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))
+}
+
+#[cfg(test)]
+mod tests {
+    use conclave_proto::v1::{EntryChange, Message};
+
+    use super::*;
+
+    fn seen_by_owner_and_guest(kind: Kind) -> [usize; 2] {
+        let event = Event { kind: Some(kind), ..Event::default() };
+        [None, Some("guest")].map(|reader| convert(&event, reader).len())
+    }
+
+    #[test]
+    fn guests_see_no_notes_prompts_members_or_links() {
+        let change = |key: &str| Kind::EntryChange(EntryChange { key: key.into(), ..EntryChange::default() });
+        for key in ["memory/ann/k", "prompts/ann", "board/members/1", "invites/1", "board/links/other"] {
+            assert_eq!(seen_by_owner_and_guest(change(key)), [1, 0], "{key}");
+        }
+        assert_eq!(seen_by_owner_and_guest(change("board/agents/ann")), [1, 1]);
+        assert_eq!(seen_by_owner_and_guest(change("receipts/ann/last")), [0, 0]);
+    }
+
+    #[test]
+    fn guests_see_messages_over_links_only_if_they_are_the_recipient() {
+        for (from, to, seen) in
+            [("ann", "bob", 1), ("ann", "other/cy", 0), ("other/cy", "ann", 0), ("other/cy", "guest", 1)]
+        {
+            let body = json!({"from": from, "to": [to]}).to_string().into();
+            let message = Message { r#type: "mesh.message".into(), body, ..Message::default() };
+            assert_eq!(seen_by_owner_and_guest(Kind::Message(message)), [1, seen], "{from} to {to}");
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! Holds a meshwork's small records in memory, and applies changes to them. Does no I/O.
+
+mod mail;
+mod tasks;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, HashMap};
+
+use conclave_proto::v1::Entry;
+use serde::de::DeserializeOwned;
+
+use crate::error::{Code, Error, Result};
+use crate::records::{Agent, Assignment, BOARD, EVERYBODY, Envelope, Identity, Inbox, Live, Member, Wait, key};
+use crate::room::{Stored, revision_of};
+use crate::transaction::Transaction;
+pub(crate) use mail::{Letter, Page};
+pub(crate) use tasks::MAX_ATTEMPTS;
+
+/// Records of one kind, by name.
+pub(crate) type Table<T> = BTreeMap<String, Stored<T>>;
+
+/// The records below [`BOARD`]. `records::key` describes each kind.
+#[derive(Debug, Default)]
+pub(crate) struct Board {
+    /// `None` if the room is not a meshwork, or no longer exists.
+    pub identity: Option<Identity>,
+    pub agents: Table<Agent>,
+    pub live: Table<Live>,
+    pub claims: Table<String>,
+    pub activity: Table<String>,
+    pub reports: Table<String>,
+    pub waits: Table<Wait>,
+    pub inboxes: Table<Inbox>,
+    pub assignments: Table<Assignment>,
+    pub members: Table<Member>,
+    pub links: Table<String>,
+    counters: Table<u64>,
+    /// Envelopes by message id.
+    letters: BTreeMap<u64, Letter>,
+    /// Message ids by the name of their envelope.
+    letter_ids: HashMap<String, u64>,
+}
+
+/// The agents whose waiting calls must look at the board again after a change.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Affected {
+    None,
+    Agent(String),
+    All,
+}
+
+impl Board {
+    /// Applies the write of an entry, or its removal if `entry` is `None`. Ignores keys of kinds that it does not know,
+    /// which a newer gateway may write.
+    pub fn apply(&mut self, key: &str, entry: Option<&Entry>) -> Affected {
+        let Some((kind, name)) = key.strip_prefix(BOARD).and_then(|key| key.split_once('/')) else {
+            return Affected::None;
+        };
+        match kind {
+            "identity" => self.identity = entry.and_then(Stored::decode).map(|stored| stored.value),
+            "agents" => set(&mut self.agents, name, entry),
+            "live" => set(&mut self.live, name, entry),
+            "claims" => set(&mut self.claims, name, entry),
+            "activity" => set(&mut self.activity, name, entry),
+            "reports" => set(&mut self.reports, name, entry),
+            "waits" => set(&mut self.waits, name, entry),
+            "inboxes" => set(&mut self.inboxes, name, entry),
+            "assignments" => set(&mut self.assignments, name, entry),
+            "members" => set(&mut self.members, name, entry),
+            "links" => set(&mut self.links, name, entry),
+            "counters" => set(&mut self.counters, name, entry),
+            "envelopes" => return self.apply_envelope(name, entry.and_then(Stored::decode)),
+            _ => {}
+        }
+        match kind {
+            "agents" | "live" | "waits" => Affected::Agent(name.to_owned()),
+            "identity" | "members" => Affected::All,
+            _ => Affected::None,
+        }
+    }
+
+    fn apply_envelope(&mut self, name: &str, envelope: Option<Stored<Envelope>>) -> Affected {
+        if let Some(id) = self.letter_ids.remove(name) {
+            self.letters.remove(&id);
+        }
+        let Some(Stored { value: envelope, revision, .. }) = envelope else { return Affected::None };
+        let id = revision.saturating_sub(envelope.offset);
+        let affected = if envelope.to == EVERYBODY { Affected::All } else { Affected::Agent(envelope.to.clone()) };
+        self.letter_ids.insert(name.to_owned(), id);
+        self.letters.insert(id, Letter { id, name: name.to_owned(), envelope });
+        affected
+    }
+
+    /// Returns the agent, or an error that lists the agents that exist.
+    pub fn agent(&self, name: &str) -> Result<&Stored<Agent>> {
+        self.agents.get(name).ok_or_else(|| {
+            let agents: Vec<_> = self.agents.keys().collect();
+            Error::new(Code::AgentUnknown, "the meshwork has no agent of that name; use one of `agents`")
+                .with("agents", agents)
+        })
+    }
+
+    pub fn counter(&self, name: &str) -> u64 {
+        self.counters.get(name).map_or(0, |counter| counter.value)
+    }
+
+    /// Plans to set a counter, on the condition that it has not changed.
+    pub fn set_counter(&self, name: &str, value: u64, transaction: &mut Transaction) {
+        transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
+        transaction.put(&key::counter(name), &value);
+    }
+}
+
+fn set<T: DeserializeOwned>(table: &mut Table<T>, name: &str, entry: Option<&Entry>) {
+    match entry.and_then(Stored::decode) {
+        Some(record) => table.insert(name.to_owned(), record),
+        None => table.remove(name),
+    };
+}

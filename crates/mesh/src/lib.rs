@@ -1,0 +1,106 @@
+//! The edge that lets AI agents in editors work as a team, through the Model Context Protocol (MCP).
+//!
+//! A *meshwork* is a room whose members are agents. An *agent* is a named slot in a meshwork, with a role, an inbox and
+//! notes. A *window* is one running editor that speaks for an agent.
+//!
+//! This crate is a client of the room API. It keeps nothing that a client could miss, so any gateway can serve any
+//! request. A call passes through these modules:
+//!
+//! - `mcp` and `api` parse HTTP requests;
+//! - `session` authenticates the caller and picks the tool;
+//! - `tools` plan a transaction from the `board`, a local copy of the meshwork's small records;
+//! - `meshwork` commits the transaction, and plans again if the board was out of date.
+//!
+//! `records` lists everything that a meshwork stores. `docs/design/edges.md` gives the reasons.
+
+mod actor;
+mod api;
+mod board;
+mod caller;
+mod catalog;
+mod error;
+mod limits;
+mod links;
+mod mcp;
+mod meshwork;
+mod mirror;
+mod names;
+mod receipts;
+mod records;
+mod room;
+mod session;
+mod shared;
+mod tools;
+mod transaction;
+mod upkeep;
+mod web;
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_network::Network;
+use http::{Request, Response};
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use tower::service_fn;
+use tower::util::BoxCloneSyncService;
+
+use crate::error::{Code, Error};
+use crate::shared::Shared;
+use crate::web::Body;
+
+/// The path prefixes that the edge serves. Editors look for an OAuth login under `/.well-known`, and some fail unless
+/// the 404 there is JSON.
+pub const PATHS: [&str; 4] = ["/mcp", "/mesh", "/join", "/.well-known"];
+
+/// Settings of the edge.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// Time after an agent's last sign of life at which its claims on tasks end. Default 30 min.
+    pub claim_ttl: Duration,
+    /// Maximum number of waiting calls and event streams. Further ones are refused as `unavailable`. Default 50,000.
+    pub max_waits: usize,
+    /// True if clients reach the gateway by TLS. Decides the scheme of the addresses in invites. Default false.
+    pub tls: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options { claim_ttl: Duration::from_secs(30 * 60), max_waits: 50_000, tls: false }
+    }
+}
+
+/// The edge's own access to rooms. The keys of agents grant no access to rooms, so that they cannot bypass the edge.
+pub trait Credentials: Send + Sync + 'static {
+    /// Returns a token with all permissions in the project, or `None` while the cluster's keys are unknown.
+    fn token(&self, project: &str) -> Option<String>;
+    /// Returns a channel that changes whenever a key or token may have been revoked.
+    fn revocations(&self) -> watch::Receiver<()>;
+}
+
+/// Returns the HTTP service for [`PATHS`]. `network` must lead to a gateway. Once `closing` is cancelled, waiting calls
+/// are answered at once.
+pub fn service(
+    network: &Network,
+    credentials: Arc<dyn Credentials>,
+    options: Options,
+    closing: CancellationToken,
+) -> BoxCloneSyncService<Request<Body>, Response<Body>, Infallible> {
+    let shared = Arc::new(Shared::new(network, credentials, options, closing));
+    BoxCloneSyncService::new(service_fn(move |request: Request<Body>| {
+        let shared = shared.clone();
+        async move {
+            let path = request.uri().path();
+            Ok(if path.trim_end_matches('/') == "/mcp" {
+                Box::pin(mcp::handle(shared, request)).await
+            } else if path.starts_with(api::PREFIX) {
+                Box::pin(api::handle(shared, request)).await
+            } else if path.starts_with(api::join_page::PREFIX) {
+                Box::pin(api::join_page::handle(shared, request)).await
+            } else {
+                web::error(&Error::new(Code::NotFound, "there is nothing at this path; the MCP endpoint is /mcp"))
+            })
+        }
+    }))
+}

@@ -1,0 +1,98 @@
+//! Carries messages between linked meshworks, exactly once and in order.
+//!
+//! No commit spans two rooms. The sender's commit therefore puts the message into its own room's outbox. Any gateway
+//! can then copy it to the target. The same commit records there the outbox revision up to which messages have arrived,
+//! so a second copy fails its condition. A gateway may thus die at any point.
+
+use conclave_proto::v1::Entry;
+
+use crate::actor::Actor;
+use crate::error::{Code, Error, Result};
+use crate::limits::MAX_OUTBOX_MESSAGES;
+use crate::meshwork::Meshwork;
+use crate::names::{self, random_id};
+use crate::records::{Message, Outgoing, key};
+use crate::room::Stored;
+use crate::transaction::Transaction;
+
+/// Opens the meshwork `name` if both it and `own` want the link.
+pub(crate) async fn open_linked(own: &Meshwork, name: &str) -> Result<Meshwork> {
+    let not_linked = || {
+        let name = names::shorten(name, 64);
+        Error::new(Code::NotLinked, format!("there is no link to {name:?}; the owners of both call meshcode_link"))
+    };
+    let wanted_id = own.read(|board| board.links.get(name).map(|link| link.value.clone())).ok_or_else(not_linked)?;
+    let (other, identity) = match Meshwork::open(own.room.sibling(name)).await {
+        Err(error) if error.code == Code::MeshworkUnknown => return Err(not_linked()),
+        opened => opened?,
+    };
+    let own_id = own.identity()?.id;
+    let wants_us = other.read(|board| board.links.get(own.name()).is_some_and(|link| link.value == own_id));
+    if identity.id == wanted_id && wants_us { Ok(other) } else { Err(not_linked()) }
+}
+
+/// Plans to send `message` to `agent` of the linked meshwork `target`.
+pub(crate) async fn send(
+    actor: &Actor,
+    target: &Meshwork,
+    agent: &str,
+    message: &Message,
+    transaction: &mut Transaction,
+) -> Result<()> {
+    let own = &actor.meshwork;
+    target.read(|board| board.agent(agent).and_then(|_| board.check_space_for(agent)))?;
+    let outbox = key::outgoing(format!("{}/", target.identity()?.id));
+    if own.room.list(&outbox, true, MAX_OUTBOX_MESSAGES).await?.len() >= MAX_OUTBOX_MESSAGES {
+        deliver(own.name(), target).await?;
+    }
+    let source = own.identity()?.id;
+    own.read(|board| {
+        board.check_space_for(&message.to[0])?;
+        board.store(message, None, transaction);
+        // Each meshwork numbers its messages by itself, so a reply must name the id that the other side knows.
+        let answered = message.reply_to.and_then(|id| board.letter(id)).map(|letter| &letter.envelope);
+        let answered = answered.filter(|letter| letter.from.split('/').next() == Some(target.name()));
+        let message = Message {
+            from: format!("{}/{}", own.name(), actor.agent),
+            to: [agent.to_owned()],
+            reply_to: answered.and_then(|letter| letter.origin),
+            ..message.clone()
+        };
+        let outgoing = Outgoing { source, offset: transaction.next_offset(), message };
+        transaction.put(&format!("{outbox}{}", random_id()), &outgoing);
+        Ok(())
+    })
+}
+
+/// Moves the messages that the meshwork `source` holds for `target`.
+pub(crate) async fn deliver(source: &str, target: &Meshwork) -> Result<()> {
+    let Some(source_id) = target.read(|board| board.links.get(source).map(|link| link.value.clone())) else {
+        return Ok(());
+    };
+    let source = target.room.sibling(source);
+    let outbox = key::outgoing(format!("{}/", target.identity()?.id));
+    // The listing must be complete. Otherwise a later message could arrive first, and the earlier one would be skipped.
+    let mut entries: Vec<Entry> = source.list(&outbox, true, usize::MAX).await?;
+    entries.sort_unstable_by_key(|entry| entry.revision);
+    let received = format!("received/{source_id}");
+    for entry in entries {
+        let key = format!("{outbox}{}", entry.key);
+        // An absent message was delivered by another gateway.
+        let Some(Stored { value, revision, .. }) = source.get::<Outgoing>(&key).await? else { continue };
+        if value.source != source_id {
+            continue;
+        }
+        let copy = target.change_board(|board, transaction| {
+            if board.counter(&received) < revision {
+                board.set_counter(&received, revision, transaction);
+                board.store(&value.message, Some(revision.saturating_sub(value.offset)), transaction);
+            }
+            Ok(())
+        });
+        copy.await?;
+        let mut removal = Transaction::default();
+        removal.delete(&key);
+        removal.commit(&source).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,95 @@
+//! Opens a meshwork and changes it with optimistic transactions.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::board::Board;
+use crate::error::{Code, Error, Result};
+use crate::mirror::Mirror;
+use crate::names;
+use crate::records::Identity;
+use crate::room::Room;
+use crate::transaction::{Committed, Transaction};
+
+/// Time after which a change that keeps losing against other writers fails as `unavailable`.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Growth of the pause between two attempts of a change, and its maximum.
+const PAUSE_STEP: Duration = Duration::from_millis(2);
+const MAX_PAUSE: Duration = Duration::from_millis(100);
+
+#[derive(Clone)]
+pub(crate) struct Meshwork {
+    pub room: Room,
+    pub mirror: Arc<Mirror>,
+}
+
+impl Meshwork {
+    /// Opens a meshwork, whoever owns it. Its board has every change that was acknowledged before this call.
+    pub async fn open(room: Room) -> Result<(Meshwork, Identity)> {
+        let opened = async {
+            if !names::is_valid(&room.name) {
+                return Err(unknown(&room.name));
+            }
+            let mirror = room.shared.mirrors.get(&room).await?;
+            mirror.barrier(&room).await?;
+            Ok((mirror.read(|board| board.identity.clone()).ok_or_else(|| unknown(&room.name))?, mirror))
+        };
+        match opened.await {
+            Ok((identity, mirror)) => Ok((Meshwork { room, mirror }, identity)),
+            Err(error) if error.code == Code::MeshworkUnknown => Err(unknown(&room.name)),
+            Err(error) => Err(error),
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.room.name
+    }
+
+    pub fn read<T>(&self, read: impl FnOnce(&Board) -> T) -> T {
+        self.mirror.read(read)
+    }
+
+    pub fn identity(&self) -> Result<Identity> {
+        self.read(|board| board.identity.clone()).ok_or_else(|| unknown(self.name()))
+    }
+
+    /// Commits the transaction that `plan` returns. If a condition fails, updates the board and plans again. After
+    /// success, the board contains the change.
+    pub async fn change<T, F>(&self, plan: impl Fn() -> F) -> Result<(T, Committed)>
+    where
+        F: Future<Output = Result<(Transaction, T)>>,
+    {
+        let deadline = Instant::now() + CHANGE_TIMEOUT;
+        let mut pause = Duration::ZERO;
+        while Instant::now() < deadline {
+            let (transaction, result) = plan().await?;
+            if let Some(committed) = transaction.commit(&self.room).await? {
+                // The change is durable, so it is reported even if the board lags.
+                let _ = self.mirror.catch_up(committed.board_revision, &self.room).await;
+                return Ok((result, committed));
+            }
+            // An expired record fails conditions at once, but leaves the board only when the host has removed it.
+            sleep(pause).await;
+            pause = (2 * pause + PAUSE_STEP).min(MAX_PAUSE);
+            self.mirror.barrier(&self.room).await?;
+        }
+        Err(Error::unavailable("other agents keep changing the same records"))
+    }
+
+    /// Like [`Meshwork::change`], for a plan that reads only the board.
+    pub async fn change_board<T>(&self, plan: impl Fn(&Board, &mut Transaction) -> Result<T>) -> Result<T> {
+        let plan = || {
+            let mut transaction = Transaction::default();
+            std::future::ready(self.read(|board| plan(board, &mut transaction)).map(|result| (transaction, result)))
+        };
+        Ok(self.change(plan).await?.0)
+    }
+}
+
+/// Returns the error for a meshwork that does not exist or belongs to another account.
+pub(crate) fn unknown(name: &str) -> Error {
+    let name = names::shorten(name, 64);
+    Error::new(Code::MeshworkUnknown, format!("you have no meshwork {name:?}; `conclave mesh projects` lists yours"))
+}

@@ -1,0 +1,269 @@
+//! Keeps a meshwork's [`Board`] up to date in the gateway's memory, for as long as calls use it.
+//!
+//! All waiting agents of a meshwork share one watch stream, and a change wakes only the agents that it concerns.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use conclave_client::{ClientError, Update, UpdateKind};
+use conclave_proto::v1::event::Kind;
+use conclave_proto::v1::{ErrorReason, RequestProgressRequest, WatchEntriesRequest};
+use parking_lot::{Mutex, RwLock};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::Status;
+
+use crate::board::{Affected, Board};
+use crate::error::{Code, Error, Result};
+use crate::records::{BOARD, IDENTITY};
+use crate::room::Room;
+use crate::upkeep::{self, CallLog};
+
+/// Maximum number of meshworks that one gateway mirrors.
+const MAX_MIRRORS: usize = 20_000;
+/// Maximum number of boards that load at once, so that a restarted gateway does not flood the hosts.
+const MAX_LOADING: usize = 64;
+/// Time for which an unused mirror is kept. Longer than the interval at which the bridge pings.
+const LINGER: Duration = Duration::from_secs(60);
+/// Pause before a broken watch is opened again.
+const RELOAD_PAUSE: Duration = Duration::from_millis(250);
+/// Time that a barrier waits for its `Progress` event before it asks again. A failover can lose the event.
+const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Time after which a call gives up on a mirror that lags.
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The names of a project and of one of its meshworks.
+type MeshworkKey = (Arc<str>, Arc<str>);
+
+/// The mirrors of one gateway.
+pub(crate) struct Mirrors {
+    open: Mutex<HashMap<MeshworkKey, Arc<Mirror>>>,
+    loading: Semaphore,
+}
+
+pub(crate) struct Mirror {
+    board: RwLock<Board>,
+    /// The room's revision up to which the board has all changes; 0 while the board is being loaded.
+    revision: watch::Sender<u64>,
+    seats: Mutex<HashMap<String, Arc<Seat>>>,
+    last_used: Mutex<Instant>,
+    /// Held while adding agents, or adding or claiming tasks, so that calls at one gateway do not race each other.
+    pub team_turn: tokio::sync::Mutex<()>,
+    pub calls: CallLog,
+}
+
+/// The calls of one agent at this gateway.
+#[derive(Default)]
+pub(crate) struct Seat {
+    /// Notified when a change of the board may end the agent's wait.
+    pub changed: Notify,
+    /// Held while a call writes, so that the agent's concurrent calls do not fail each other's conditions.
+    pub turn: tokio::sync::Mutex<()>,
+    /// Number of waiting calls.
+    pub waits: AtomicUsize,
+}
+
+impl Mirrors {
+    pub fn new() -> Mirrors {
+        Mirrors { open: Mutex::default(), loading: Semaphore::new(MAX_LOADING) }
+    }
+
+    /// Returns the room's mirror, and starts one if there is none. The mirror may lag; see [`Mirror::barrier`].
+    pub async fn get(&self, room: &Room) -> Result<Arc<Mirror>> {
+        let key = (room.project.clone(), room.name.clone());
+        if let Some(mirror) = self.open.lock().get(&key) {
+            *mirror.last_used.lock() = Instant::now();
+            return Ok(mirror.clone());
+        }
+        // The edge's limits do not bound the entries of other rooms, so those are never copied.
+        if room.entry(IDENTITY).await?.is_none() {
+            return Err(Error::new(Code::MeshworkUnknown, "the room is not a meshwork"));
+        }
+        let mut open = self.open.lock();
+        if open.len() >= MAX_MIRRORS {
+            return Err(Error::unavailable("this gateway serves too many meshworks"));
+        }
+        let start = || {
+            let mirror = Arc::new(Mirror::new());
+            tokio::spawn(run(room.clone(), mirror.clone()));
+            mirror
+        };
+        Ok(open.entry(key).or_insert_with(start).clone())
+    }
+
+    /// Returns once no call has used the mirror for [`LINGER`], and the mirror is removed.
+    async fn remove_when_unused(&self, room: &Room, mirror: &Arc<Mirror>) {
+        // The map and the mirror's task hold one reference each.
+        const OWN_REFERENCES: usize = 2;
+        loop {
+            // Nothing signals that a mirror is no longer used, so look at intervals.
+            sleep(LINGER).await;
+            let mut open = self.open.lock();
+            if Arc::strong_count(mirror) == OWN_REFERENCES && mirror.last_used.lock().elapsed() >= LINGER {
+                open.remove(&(room.project.clone(), room.name.clone()));
+                return;
+            }
+        }
+    }
+}
+
+async fn run(room: Room, mirror: Arc<Mirror>) {
+    tokio::select! {
+        () = mirror.follow(&room) => {}
+        () = upkeep::run(&room, &mirror) => {}
+        () = room.shared.mirrors.remove_when_unused(&room, &mirror) => {}
+    }
+}
+
+impl Mirror {
+    fn new() -> Mirror {
+        Mirror {
+            board: RwLock::default(),
+            revision: watch::Sender::new(0),
+            seats: Mutex::default(),
+            last_used: Mutex::new(Instant::now()),
+            team_turn: Default::default(),
+            calls: CallLog::default(),
+        }
+    }
+
+    pub fn read<T>(&self, read: impl FnOnce(&Board) -> T) -> T {
+        read(&self.board.read())
+    }
+
+    pub fn revision(&self) -> u64 {
+        *self.revision.borrow()
+    }
+
+    /// Returns the seat of an agent that exists.
+    pub fn seat(&self, agent: &str) -> Arc<Seat> {
+        self.seats.lock().entry(agent.to_owned()).or_default().clone()
+    }
+
+    /// Returns the agents whose seats pass the filter.
+    pub fn agents_where(&self, filter: impl Fn(&Seat) -> bool) -> Vec<String> {
+        self.seats.lock().iter().filter(|(_, seat)| filter(seat)).map(|(agent, _)| agent.clone()).collect()
+    }
+
+    /// Waits until the board has every change that was acknowledged before this call.
+    pub async fn barrier(&self, room: &Room) -> Result<()> {
+        let deadline = Instant::now() + BARRIER_TIMEOUT;
+        let mut wanted = u64::MAX;
+        while Instant::now() < deadline {
+            wanted = wanted.min(room.call(RequestProgressRequest { parent: room.path() }).await?.revision);
+            if self.reaches(wanted, room).await {
+                return Ok(());
+            }
+            if room.shared.closing.is_cancelled() {
+                return Err(Error::unavailable("the gateway is stopping"));
+            }
+        }
+        Err(Error::unavailable("the gateway cannot follow the meshwork"))
+    }
+
+    /// Waits until the board has all changes up to `revision`.
+    pub async fn catch_up(&self, revision: u64, room: &Room) -> Result<()> {
+        if self.reaches(revision, room).await { Ok(()) } else { self.barrier(room).await }
+    }
+
+    async fn reaches(&self, revision: u64, room: &Room) -> bool {
+        let mut present = self.revision.subscribe();
+        let reached = async { present.wait_for(|present| *present >= revision).await.is_ok() };
+        tokio::select! {
+            biased;
+            reached = timeout(PROGRESS_TIMEOUT, reached) => reached.unwrap_or(false),
+            () = room.shared.closing.cancelled() => false,
+        }
+    }
+
+    /// Loads the board and applies its changes, and starts again after any failure. Never returns.
+    async fn follow(&self, room: &Room) {
+        loop {
+            let ended = Box::pin(self.watch(room)).await;
+            self.revision.send_replace(0);
+            if ended.reason == Some(ErrorReason::RoomNotFound) {
+                *self.board.write() = Board::default();
+                self.wake(Affected::All);
+            }
+            tracing::debug!(meshwork = &*room.name, error = %ended, "the watch of a meshwork ended");
+            // Without a pause, a cluster that refuses the watch would get a tight loop of requests.
+            sleep(RELOAD_PAUSE).await;
+        }
+    }
+
+    /// Follows one watch stream, and returns the reason for its end.
+    async fn watch(&self, room: &Room) -> ClientError {
+        let shared = &room.shared;
+        let mut loading = shared.mirrors.loading.acquire().await.ok();
+        let request =
+            WatchEntriesRequest { parent: room.path(), prefix: BOARD.into(), progress: true, ..Default::default() };
+        let opened = async { shared.client(&shared.token(&room.project)?)?.watch_entries(request).await };
+        let mut stream = match Box::pin(opened).await {
+            Ok(stream) => stream,
+            Err(error) => return error,
+        };
+        let mut snapshot = Board::default();
+        loop {
+            match stream.next().await {
+                Some(Ok(update)) => {
+                    if matches!(update.kind, UpdateKind::Live(_)) {
+                        drop(loading.take());
+                    }
+                    if self.apply(update, &mut snapshot).is_none() {
+                        return Status::internal("the events cannot be decoded").into();
+                    }
+                }
+                Some(Err(error)) => return error,
+                None => return Status::unavailable("the stream ended").into(),
+            }
+        }
+    }
+
+    /// Applies one element of the stream. `snapshot` collects the parts of a snapshot until it is complete.
+    fn apply(&self, update: Update, snapshot: &mut Board) -> Option<()> {
+        let mut affected = Vec::new();
+        match update.kind {
+            // A snapshot follows. Until then the board lacks the changes that the gap stands for.
+            UpdateKind::Gap(_) => return Some(()),
+            UpdateKind::Live(_) => {}
+            UpdateKind::Events(batch) => {
+                // One lock for the whole batch, so that no reader sees half of a commit.
+                let (events, mut board) = (batch.events().ok()?, self.board.write());
+                for event in events {
+                    match event.kind {
+                        Some(Kind::EntryChange(change)) => {
+                            affected.push(board.apply(&change.key, change.entry.as_ref()))
+                        }
+                        Some(Kind::EntrySnapshot(part)) => {
+                            if part.part == 0 {
+                                *snapshot = Board::default();
+                            }
+                            part.entries.iter().for_each(|entry| drop(snapshot.apply(&entry.key, Some(entry))));
+                            if part.more {
+                                continue;
+                            }
+                            *board = std::mem::take(snapshot);
+                            affected.push(Affected::All);
+                        }
+                        _ => {}
+                    }
+                }
+            }
+        }
+        self.revision.send_modify(|revision| *revision = update.revision.max(*revision));
+        affected.into_iter().for_each(|affected| self.wake(affected));
+        Some(())
+    }
+
+    fn wake(&self, affected: Affected) {
+        match affected {
+            Affected::None => {}
+            Affected::Agent(agent) => {
+                self.seats.lock().get(&agent).iter().for_each(|seat| seat.changed.notify_waiters())
+            }
+            Affected::All => self.seats.lock().values().for_each(|seat| seat.changed.notify_waiters()),
+        }
+    }
+}

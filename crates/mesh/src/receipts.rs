@@ -1,0 +1,77 @@
+//! Gives a call that is sent again one effect. The first call stores its answer in the same commit as its writes.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use serde_json::json;
+
+use crate::actor::Actor;
+use crate::error::Result;
+use crate::names::digest;
+use crate::records::{Receipt, key};
+use crate::room::revision_of;
+use crate::tools::{Answer, Arguments};
+use crate::transaction::Transaction;
+
+const RECEIPT_TTL: Duration = Duration::from_secs(10 * 60);
+
+/// A way to recognise a repeated call.
+#[derive(Clone, Copy, PartialEq)]
+enum Match {
+    /// The bridge sent the same `Conclave-Call` header.
+    CallId,
+    /// The agent passed the same `key`.
+    Key,
+    /// The agent used the same words, and has neither sent nor been given anything since. Models rarely pass a key.
+    Words,
+}
+
+/// The receipts that one call looks for and writes.
+pub(crate) struct Receipts {
+    /// Digest of the tool's name and arguments.
+    words: String,
+    keys: Vec<(Match, String)>,
+}
+
+impl Receipts {
+    pub fn new(agent: &str, tool: &str, arguments: &Arguments, call_id: Option<&str>) -> Receipts {
+        let key_of = |parts: &[&str]| key::receipt(format!("{agent}/{}", digest(parts)));
+        let mut keys = Vec::from_iter(call_id.map(|id| (Match::CallId, key_of(&["call", tool, id]))));
+        if matches!(tool, "send" | "add_task") {
+            keys.extend(arguments.text("key").map(|key| (Match::Key, key_of(&["key", tool, key]))));
+            keys.push((Match::Words, key::receipt(format!("{agent}/last"))));
+        }
+        Receipts { words: digest(&[tool, &arguments.to_string()]), keys }
+    }
+
+    /// Returns the answer of an earlier call that this one repeats. If there is none, makes the transaction depend on
+    /// that.
+    pub async fn find(&self, actor: &Actor, transaction: &mut Transaction) -> Result<Option<Answer>> {
+        let found = try_join_all(self.keys.iter().map(|(_, key)| actor.meshwork.room.get::<Receipt>(key))).await?;
+        let given = actor.meshwork.read(|board| board.given(&actor.agent));
+        for ((kind, key), receipt) in self.keys.iter().zip(found) {
+            transaction.require(key, revision_of(receipt.as_ref()));
+            let Some(stored) = receipt else { continue };
+            let Receipt { words, given: given_then, offset, mut answer } = stored.value;
+            if *kind == Match::Words && (words != self.words || given_then != given) {
+                continue;
+            }
+            answer.extend(offset.map(|offset| ("id".to_owned(), json!(stored.revision.saturating_sub(offset)))));
+            if *kind != Match::CallId {
+                answer.insert("duplicate".into(), json!(true));
+            }
+            return Ok(Some(answer));
+        }
+        Ok(None)
+    }
+
+    /// Plans to store the answer. `lacks_id` says that the answer still needs the id of the transaction's message.
+    pub fn store(&self, actor: &Actor, answer: &Answer, lacks_id: bool, transaction: &mut Transaction) {
+        let given = actor.meshwork.read(|board| board.given(&actor.agent));
+        for (_, key) in &self.keys {
+            let offset = lacks_id.then(|| transaction.next_offset());
+            let receipt = Receipt { words: self.words.clone(), given, offset, answer: answer.clone() };
+            transaction.put_for(key, &receipt, RECEIPT_TTL);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! Runs the tools. Each tool that writes plans a transaction; this module adds the window's guard and the receipts.
+
+mod arguments;
+pub(crate) mod manage;
+mod memory;
+pub(crate) mod messages;
+mod scratchpad;
+pub(crate) mod status;
+pub(crate) mod tasks;
+mod wait;
+
+use serde::Serialize;
+use serde_json::{Map, Value, json};
+
+use crate::actor::Actor;
+use crate::caller::Caller;
+use crate::error::{Code, Error, Result};
+use crate::limits::MAX_LIST_BYTES;
+use crate::receipts::Receipts;
+use crate::transaction::{Transaction, to_json};
+pub(crate) use arguments::Arguments;
+pub(crate) use wait::wait;
+
+/// The fields of a tool's result, without `ok`.
+pub(crate) type Answer = Map<String, Value>;
+
+/// Returns the fields of a JSON object that are not null.
+pub(crate) fn fields(object: Value) -> Answer {
+    let Value::Object(mut fields) = object else { return Answer::new() };
+    fields.retain(|_, value| !value.is_null());
+    fields
+}
+
+/// Cuts a list to the size that fits into an answer.
+pub(crate) fn cut_to_fit<T: Serialize>(items: &mut Vec<T>) {
+    let mut bytes = 0;
+    let fits = |item: &&T| {
+        bytes += to_json(item).len() + 1;
+        bytes <= MAX_LIST_BYTES
+    };
+    let count = items.iter().take_while(fits).count();
+    items.truncate(count);
+}
+
+/// Runs a tool for an account that names no agent.
+pub(crate) async fn call_as_account(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
+    match tool {
+        "whoami" => Ok(fields(json!({"live": false, "account": caller.kind()}))),
+        "create_meshwork" | "add_agent" | "edit_agent" => manage::call(caller, None, tool, arguments).await,
+        _ => {
+            let remedy = "this tool needs an agent; connect with ?mesh=M&agent=A, or run `conclave mesh go AGENT`";
+            Err(Error::new(Code::NoSlot, remedy))
+        }
+    }
+}
+
+/// Runs any tool except `wait` for an agent.
+pub(crate) async fn call_as_agent(
+    actor: &Actor,
+    tool: &str,
+    arguments: &Arguments,
+    call_id: Option<&str>,
+) -> Result<Answer> {
+    let mut answer = match tool {
+        "whoami" => status::whoami(actor).await?,
+        "take_over" => status::take_over(actor).await?,
+        "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set" | "edit_memory" => {
+            Box::pin(write(actor, tool, arguments, call_id)).await?
+        }
+        _ => Box::pin(call_after_guard(actor, tool, arguments)).await?,
+    };
+    let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
+    if unread > 0 {
+        answer.insert("unread".into(), json!(unread));
+    }
+    Ok(answer)
+}
+
+/// Runs a tool that reads, or that may write to another meshwork.
+async fn call_after_guard(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
+    let turn = actor.seat.turn.lock().await;
+    actor.meshwork.change_board(|board, transaction| actor.guard_work(board, transaction)).await?;
+    drop(turn);
+    match tool {
+        "read" => messages::read(actor, arguments).await,
+        "status" => status::status(&actor.meshwork, Some(&actor.agent), actor.caller.is_guest()).await,
+        "tasks" => tasks::list(&actor.meshwork, Some(&actor.agent), arguments).await,
+        "recall" => memory::recall(actor, arguments).await,
+        "scratchpad_get" => scratchpad::get(actor, arguments).await,
+        _ => manage::call(&actor.caller, Some(actor), tool, arguments).await,
+    }
+}
+
+/// Runs a tool whose whole effect is one commit in the agent's meshwork.
+async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option<&str>) -> Result<Answer> {
+    let meshwork = &actor.meshwork;
+    let receipts = Receipts::new(&actor.agent, tool, arguments, call_id);
+    let turn = actor.seat.turn.lock().await;
+    let team_turn = match tool {
+        "add_task" | "claim_task" => Some(meshwork.mirror.team_turn.lock().await),
+        _ => None,
+    };
+    let attempt = || async {
+        let mut transaction = Transaction::default();
+        meshwork.read(|board| actor.guard_work(board, &mut transaction))?;
+        if let Some(answer) = receipts.find(actor, &mut transaction).await? {
+            return Ok((Transaction::default(), answer));
+        }
+        let answer = Box::pin(plan(actor, tool, arguments, &mut transaction)).await?;
+        receipts.store(actor, &answer, tool == "send", &mut transaction);
+        Ok((transaction, answer))
+    };
+    let (mut answer, committed) = meshwork.change(attempt).await?;
+    drop((turn, team_turn));
+    if tool == "send" {
+        answer.extend(committed.posted.map(|id| ("id".to_owned(), json!(id))));
+        Box::pin(messages::forward(actor, arguments)).await;
+    }
+    Ok(answer)
+}
+
+async fn plan(actor: &Actor, tool: &str, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    match tool {
+        "send" => messages::send(actor, arguments, transaction).await,
+        "done" => tasks::report(actor, arguments, transaction).await,
+        "add_task" => tasks::add(actor, arguments, transaction).await,
+        "claim_task" => tasks::claim(actor, arguments, transaction).await,
+        "remember" => memory::remember(actor, &actor.agent, arguments, transaction).await,
+        "forget" => memory::forget(actor, arguments, transaction).await,
+        "scratchpad_set" => scratchpad::set(actor, arguments, transaction).await,
+        "edit_memory" => {
+            actor.caller.require_account()?;
+            memory::remember(actor, arguments.required("agent_name")?, arguments, transaction).await
+        }
+        _ => Err(Error::new(Code::NotFound, format!("there is no tool {tool}"))),
+    }
+}

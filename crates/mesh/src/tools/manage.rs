@@ -1,0 +1,143 @@
+//! Implements the tools with which an account creates and changes meshworks, agents and links.
+
+use conclave_proto::v1::{CreateRoomRequest, ErrorReason, GetRoomRequest};
+use serde_json::json;
+
+use super::{Answer, Arguments, fields, status};
+use crate::actor::Actor;
+use crate::board::Board;
+use crate::caller::Caller;
+use crate::error::{Code, Error, Result, check_count};
+use crate::limits::{MAX_AGENTS, MAX_LINKS, MAX_PROMPT_BYTES, MAX_ROLE_BYTES};
+use crate::meshwork::Meshwork;
+use crate::names::random_id;
+use crate::records::{ANNOTATION, Agent, IDENTITY, Identity, Message, MessageKind, key};
+use crate::transaction::Transaction;
+
+/// The sender of notices that no agent wrote. No agent can have this name.
+const OWNER: &str = "@owner";
+
+pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arguments: &Arguments) -> Result<Answer> {
+    caller.require_account()?;
+    if tool == "create_meshwork" {
+        return create_meshwork(caller, arguments.required("name")?).await;
+    }
+    let meshwork = match (arguments.text("meshwork"), actor) {
+        (Some(name), _) => caller.open(name).await?,
+        (None, Some(actor)) => actor.meshwork.clone(),
+        (None, None) => return Err(Error::invalid("meshwork", "is needed, because you are not an agent of one")),
+    };
+    match tool {
+        "add_agent" => add_agent(&meshwork, arguments).await,
+        "edit_agent" => edit_agent(&meshwork, arguments).await,
+        "link" => link(caller, &meshwork, arguments.required("target_meshwork")?).await,
+        _ => Err(Error::new(Code::NotFound, format!("there is no tool {tool}"))),
+    }
+}
+
+/// Creates the room and then its identity. If the gateway dies in between, a repeated call completes the work.
+async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
+    if !caller.covers(name) {
+        return Err(Error::new(Code::Forbidden, "this key is limited to another room"));
+    }
+    let room = caller.room(name);
+    let annotations = [(ANNOTATION.to_owned(), caller.name.clone())].into();
+    match room.call(CreateRoomRequest { name: room.path(), annotations, ..Default::default() }).await {
+        Ok(_) => {}
+        Err(error) if error.reason == Some(ErrorReason::RoomExists) => {
+            let existing = room.call(GetRoomRequest { name: room.path(), ..Default::default() }).await?.room;
+            if existing.unwrap_or_default().annotations.get(ANNOTATION) != Some(&caller.name) {
+                return Err(Error::new(Code::NameTaken, format!("the name {name} is in use; choose another")));
+            }
+        }
+        Err(error) => return Err(error.into()),
+    }
+    let mut transaction = Transaction::default();
+    transaction.require(IDENTITY, 0);
+    transaction.put(IDENTITY, &Identity { owner: caller.name.clone(), id: random_id() });
+    let created = transaction.commit(&room).await?.is_some();
+    Ok(fields(json!({"meshwork": name, "created": created, "next": format!("conclave mesh go AGENT --mesh {name}")})))
+}
+
+/// Plans to add an agent unless it exists. Returns true if it is new.
+pub(crate) fn plan_agent(board: &Board, name: &str, role: &str, transaction: &mut Transaction) -> Result<bool> {
+    if board.agents.contains_key(name) {
+        return Ok(false);
+    }
+    check_count("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
+    // The counter makes concurrent additions conflict, so that they cannot pass the limit together.
+    board.set_counter("agents", board.agents.len() as u64 + 1, transaction);
+    transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
+    Ok(true)
+}
+
+async fn add_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer> {
+    let (name, role) = (arguments.required("name")?, arguments.bounded("role", MAX_ROLE_BYTES)?.unwrap_or_default());
+    let _turn = meshwork.mirror.team_turn.lock().await;
+    let created = meshwork.change_board(|board, transaction| plan_agent(board, name, role, transaction)).await?;
+    let next = format!("conclave mesh go {name} --mesh {}", meshwork.name());
+    Ok(fields(json!({"meshwork": meshwork.name(), "agent": name, "created": created, "next": next})))
+}
+
+async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer> {
+    let name = arguments.required("name")?;
+    let new_role = arguments.bounded("role", MAX_ROLE_BYTES)?;
+    let new_prompt = arguments.bounded("launch_prompt", MAX_PROMPT_BYTES)?;
+    let attempt = || async {
+        let agent = meshwork.read(|board| board.agent(name).cloned())?;
+        let old_prompt = meshwork.room.get::<String>(&key::prompt(name)).await?.map(|prompt| prompt.value);
+        let (role, prompt) = (new_role.unwrap_or(&agent.value.role), new_prompt.or(old_prompt.as_deref()));
+        let mut transaction = Transaction::default();
+        if role != agent.value.role || prompt != old_prompt.as_deref() {
+            transaction.require(&key::agent(name), agent.revision);
+            transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
+            if let Some(prompt) = prompt {
+                transaction.put(&key::prompt(name), &prompt);
+            }
+            meshwork.read(|board| notify_of_edit(board, name, &mut transaction));
+        }
+        Ok((transaction, fields(json!({"agent": name, "role": role, "launch_prompt": prompt}))))
+    };
+    Ok(meshwork.change(attempt).await?.0)
+}
+
+/// Plans a notice to an agent that was edited, unless its inbox is full.
+fn notify_of_edit(board: &Board, agent: &str, transaction: &mut Transaction) {
+    if board.check_space_for(agent).is_ok() {
+        let text = "Your role or launch prompt has changed. Read them with meshcode_whoami.".to_owned();
+        let (from, to) = (OWNER.to_owned(), [agent.to_owned()]);
+        board.store(
+            &Message { kind: MessageKind::Notice, from, to, text, reply_to: None, task: None },
+            None,
+            transaction,
+        );
+    }
+}
+
+async fn link(caller: &Caller, own: &Meshwork, name: &str) -> Result<Answer> {
+    if name == own.name() {
+        return Err(Error::invalid("target_meshwork", "is your own meshwork; name another one"));
+    }
+    let (target, identity) = Meshwork::open(own.room.sibling(name)).await?;
+    want_link(own, &target).await?;
+    if identity.owner == caller.name && caller.covers(name) {
+        want_link(&target, own).await?;
+    }
+    let state = status::link_state(own, name).await?;
+    let next = format!("ask the owner of {name} to call meshcode_link with {}", own.name());
+    Ok(fields(json!({"target": name, "state": state, "next": (state != "linked").then_some(next)})))
+}
+
+async fn want_link(from: &Meshwork, to: &Meshwork) -> Result<()> {
+    let id = to.identity()?.id;
+    let wanted = from.change_board(|board, transaction| {
+        match board.links.get(to.name()) {
+            Some(link) if link.value == id => return Ok(()),
+            Some(_) => {}
+            None => check_count("links", board.links.len(), MAX_LINKS, "use another meshwork")?,
+        }
+        transaction.put(&key::link(to.name()), &id);
+        Ok(())
+    });
+    wanted.await
+}

@@ -1,0 +1,84 @@
+//! Implements an agent's private notes: `remember`, `recall` and `forget`.
+
+use serde_json::{Map, json};
+
+use super::{Answer, Arguments, fields};
+use crate::actor::Actor;
+use crate::error::{Code, Error, Result};
+use crate::limits::{MAX_LIST_BYTES, MAX_NOTE_BYTES, MAX_NOTES};
+use crate::records::key;
+use crate::room::Stored;
+use crate::transaction::Transaction;
+
+/// Plans to write a note of `agent`.
+pub(super) async fn remember(
+    actor: &Actor,
+    agent: &str,
+    arguments: &Arguments,
+    transaction: &mut Transaction,
+) -> Result<Answer> {
+    actor.meshwork.read(|board| board.agent(agent).map(drop))?;
+    let value = arguments.bounded("value", MAX_NOTE_BYTES)?.unwrap_or_default();
+    let (key, replaced) = require_note(actor, agent, arguments, transaction).await?;
+    if !replaced {
+        actor.meshwork.read(|board| {
+            let counter = format!("notes/{agent}");
+            if board.counter(&counter) >= MAX_NOTES {
+                let message = format!("there are {MAX_NOTES} notes already; delete one with meshcode_forget");
+                return Err(Error::new(Code::MemoryFull, message).with("limit", MAX_NOTES));
+            }
+            board.set_counter(&counter, board.counter(&counter) + 1, transaction);
+            Ok(())
+        })?;
+    }
+    transaction.put(&key, &value);
+    Ok(fields(json!({"replaced": replaced})))
+}
+
+pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let (key, found) = require_note(actor, &actor.agent, arguments, transaction).await?;
+    if found {
+        let counter = format!("notes/{}", actor.agent);
+        actor
+            .meshwork
+            .read(|board| board.set_counter(&counter, board.counter(&counter).saturating_sub(1), transaction));
+        transaction.delete(&key);
+    }
+    Ok(fields(json!({"found": found})))
+}
+
+/// Makes the transaction depend on the present revision of a note. Returns the note's key, and whether it exists.
+async fn require_note(
+    actor: &Actor,
+    agent: &str,
+    arguments: &Arguments,
+    transaction: &mut Transaction,
+) -> Result<(String, bool)> {
+    let key = key::note(format!("{agent}/{}", arguments.entry_key()?));
+    let revision = actor.meshwork.room.entry(&key).await?.map(|entry| entry.revision);
+    transaction.require(&key, revision.unwrap_or(0));
+    Ok((key, revision.is_some()))
+}
+
+pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
+    let (room, prefix) = (&actor.meshwork.room, key::note(format!("{}/", actor.agent)));
+    if arguments.text("key").is_some() {
+        let note = room.get::<String>(&format!("{prefix}{}", arguments.entry_key()?)).await?;
+        return Ok(fields(json!({"found": note.is_some(), "value": note.map(|note| note.value)})));
+    }
+    let entries = room.list(&prefix, false, MAX_NOTES as usize).await?;
+    let (mut memories, mut omitted) = (Map::new(), Vec::new());
+    // Every key is in the answer, with or without its value.
+    let mut bytes: usize = entries.iter().map(|entry| entry.key.len()).sum();
+    for entry in &entries {
+        match Stored::<String>::decode(entry).filter(|_| bytes + entry.value.len() <= MAX_LIST_BYTES) {
+            Some(note) => {
+                bytes += entry.value.len();
+                memories.insert(entry.key.clone(), note.value.into());
+            }
+            None => omitted.push(&entry.key),
+        }
+    }
+    let omitted = (!omitted.is_empty()).then_some(omitted);
+    Ok(fields(json!({"memories": memories, "count": entries.len(), "omitted": omitted})))
+}

@@ -1,0 +1,97 @@
+//! Implements `send` and `read`.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use serde_json::json;
+
+use super::{Answer, Arguments, fields};
+use crate::actor::Actor;
+use crate::board::{Letter, Page};
+use crate::error::{Code, Result, check_length};
+use crate::limits::MAX_TEXT_BYTES;
+use crate::links;
+use crate::meshwork::Meshwork;
+use crate::records::{EVERYBODY, Message, MessageKind, key};
+use crate::room::format_time;
+use crate::transaction::Transaction;
+
+pub(crate) const DEFAULT_READ_LIMIT: u64 = 20;
+/// Time for which a sender waits until its message has reached a linked meshwork.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Splits a recipient into the name of another meshwork, if it has one, and the agent.
+fn split_recipient<'a>(actor: &Actor, to: &'a str) -> (Option<&'a str>, &'a str) {
+    let Some((meshwork, agent)) = to.split_once('/') else { return (None, to) };
+    (Some(meshwork).filter(|meshwork| *meshwork != actor.meshwork.name()), agent)
+}
+
+/// Plans to send a message. The answer lacks the message's id.
+pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let (to, text) = (arguments.required("to")?, arguments.required("text")?);
+    check_length(Code::MessageTooLong, "text", text, MAX_TEXT_BYTES)?;
+    let (other_meshwork, agent) = split_recipient(actor, to);
+    let message = Message {
+        kind: MessageKind::Message,
+        from: actor.agent.clone(),
+        to: [if other_meshwork.is_some() { to } else { agent }.to_owned()],
+        text: text.to_owned(),
+        reply_to: arguments.number("reply_to").filter(|id| *id > 0),
+        task: None,
+    };
+    if let Some(name) = other_meshwork {
+        actor.caller.require_account()?;
+        let target = links::open_linked(&actor.meshwork, name).await?;
+        links::send(actor, &target, agent, &message, transaction).await?;
+        let offline = Vec::from_iter(target.read(|board| !board.live.contains_key(agent)).then_some(to));
+        return Ok(fields(json!({"to": [to], "offline": offline, "duplicate": false})));
+    }
+    actor.meshwork.read(|board| {
+        let to: Vec<&str> = match agent {
+            EVERYBODY => board.agents.keys().map(String::as_str).filter(|name| *name != actor.agent).collect(),
+            _ => board.agent(agent).map(|_| vec![agent])?,
+        };
+        board.check_space_for(agent)?;
+        board.store(&message, None, transaction);
+        let offline: Vec<_> = to.iter().filter(|name| !board.live.contains_key(**name)).collect();
+        Ok(fields(json!({"to": to, "offline": offline, "duplicate": false})))
+    })
+}
+
+/// Delivers a message that was just sent to a linked meshwork. If that fails, the other meshwork fetches it later.
+pub(super) async fn forward(actor: &Actor, arguments: &Arguments) {
+    let (Some(name), _) = split_recipient(actor, arguments.text("to").unwrap_or_default()) else { return };
+    let own = &actor.meshwork;
+    let delivery = async { links::deliver(own.name(), &links::open_linked(own, name).await?).await };
+    let _ = tokio::time::timeout(FORWARD_TIMEOUT, delivery).await;
+}
+
+pub(super) async fn read(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
+    let before = arguments.number("before").unwrap_or(u64::MAX);
+    let limit = arguments.number("limit").unwrap_or(DEFAULT_READ_LIMIT) as usize;
+    let involves = |letter: &Letter, agent: &str| {
+        let (from, to) = (&letter.envelope.from, &letter.envelope.to);
+        from == agent || to == agent || (to == EVERYBODY && *from == actor.agent)
+    };
+    let wanted =
+        |letter: &&Letter| letter.id < before && arguments.text("agent").is_none_or(|agent| involves(letter, agent));
+    let mut page = actor.meshwork.read(|board| Page::of(board.history(&actor.agent).rev().filter(wanted), limit));
+    let before = page.last_id().filter(|_| page.more);
+    page.letters.reverse();
+    Ok(fields(json!({"messages": load(&actor.meshwork, &page, 0).await?, "before": before})))
+}
+
+/// Reads the messages of a page. Those with an id up to `given` are marked `again`.
+pub(crate) async fn load(meshwork: &Meshwork, page: &Page, given: u64) -> Result<Vec<Answer>> {
+    let keys: Vec<_> = page.letters.iter().map(|letter| key::message(&letter.name)).collect();
+    let messages = try_join_all(keys.iter().map(|key| meshwork.room.get::<Message>(key))).await?;
+    // A message is absent if a sender has just deleted it as too old.
+    let found = page.letters.iter().zip(messages).filter_map(|(letter, message)| {
+        let message = message?;
+        let again = (letter.id <= given).then_some(true);
+        let mut shown = fields(json!(message.value));
+        shown.extend(fields(json!({"id": letter.id, "time": format_time(message.time), "again": again})));
+        Some(shown)
+    });
+    Ok(found.collect())
+}

@@ -1,0 +1,59 @@
+//! Implements the entries that a meshwork's agents share: `scratchpad_get` and `scratchpad_set`.
+
+use conclave_proto::v1::{Entry, PutEntryRequest};
+use serde_json::json;
+
+use super::{Answer, Arguments, cut_to_fit, fields};
+use crate::actor::Actor;
+use crate::error::{Code, Error, Result, check_count};
+use crate::limits::{MAX_PAD_BYTES, MAX_PAD_ENTRIES};
+use crate::records::key;
+use crate::room::format_time;
+use crate::transaction::Transaction;
+
+/// Name of the counter of entries.
+const COUNTER: &str = "pad";
+
+pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> {
+    let room = &actor.meshwork.room;
+    let time = |entry: &Entry| entry.update_time.map(format_time);
+    if arguments.text("key").is_none() {
+        let entries = room.list(&key::pad(""), true, MAX_PAD_ENTRIES).await?;
+        let describe = |entry: &Entry| json!({"key": entry.key, "version": entry.version, "time": time(entry)});
+        let mut keys: Vec<_> = entries.iter().map(describe).collect();
+        cut_to_fit(&mut keys);
+        let more = Some(entries.len() - keys.len()).filter(|more| *more > 0);
+        return Ok(fields(json!({"keys": keys, "more": more})));
+    }
+    Ok(fields(match room.entry(&key::pad(arguments.entry_key()?)).await? {
+        Some(entry) => json!({
+            "found": true,
+            "value": String::from_utf8_lossy(&entry.value),
+            "version": entry.version,
+            "by": entry.headers.get("by"),
+            "time": time(&entry),
+        }),
+        None => json!({"found": false}),
+    }))
+}
+
+pub(super) async fn set(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let value = arguments.bounded("value", MAX_PAD_BYTES)?.unwrap_or_default();
+    let key = key::pad(arguments.entry_key()?);
+    let Entry { version, revision, .. } = actor.meshwork.room.entry(&key).await?.unwrap_or_default();
+    if arguments.number("if_version").is_some_and(|expected| expected != version) {
+        let message = format!("the entry has version {version}; read it again and merge your change");
+        return Err(Error::new(Code::VersionConflict, message).with("version", version));
+    }
+    if version == 0 {
+        actor.meshwork.read(|board| {
+            let count = board.counter(COUNTER);
+            check_count("scratchpad entries", count as usize, MAX_PAD_ENTRIES, "reuse a key")
+                .map(|()| board.set_counter(COUNTER, count + 1, transaction))
+        })?;
+    }
+    transaction.require(&key, revision);
+    let headers = [("by".to_owned(), actor.agent.clone())].into();
+    transaction.put_entry(&key, PutEntryRequest { value: value.to_owned().into(), headers, ..Default::default() });
+    Ok(fields(json!({"version": version + 1})))
+}

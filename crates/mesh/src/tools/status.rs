@@ -1,0 +1,112 @@
+//! Implements `whoami`, `take_over` and `status`.
+
+use std::time::Duration;
+
+use futures::future::try_join_all;
+use serde_json::{Value, json};
+
+use super::{Answer, cut_to_fit, fields};
+use crate::actor::{Actor, describe, grant_lease};
+use crate::board::Board;
+use crate::error::{Code, Error, Result};
+use crate::limits::MAX_LIST_BYTES;
+use crate::meshwork::Meshwork;
+use crate::names::shorten;
+use crate::records::key;
+use crate::room::format_time;
+
+/// Time after its last call for which an agent counts as working.
+const WORKING_FOR: Duration = Duration::from_secs(10 * 60);
+/// Size of an agent's row on the status board without its role and report, if names are short.
+const ROW_BYTES: usize = 160;
+
+pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
+    let Actor { meshwork, agent, caller, .. } = actor;
+    let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
+    meshwork.read(|board| {
+        let elsewhere = actor.other_lease(board).map(describe);
+        Ok(fields(json!({
+            "live": elsewhere.is_none(),
+            "account": caller.kind(),
+            "meshwork": meshwork.name(),
+            "agent": agent,
+            "role": board.agent(agent)?.value.role,
+            "launch_prompt": prompt.map(|prompt| prompt.value),
+            "elsewhere": elsewhere,
+        })))
+    })
+}
+
+pub(super) async fn take_over(actor: &Actor) -> Result<Answer> {
+    let window = actor.window.as_ref().ok_or_else(|| Error::new(Code::NoSlot, "only a window can take over"))?;
+    let taken = actor.meshwork.change_board(|board, transaction| {
+        actor.require_membership(board, transaction)?;
+        grant_lease(&actor.caller.shared, board, &actor.agent, window, transaction);
+        Ok(fields(json!({"taken_from": actor.other_lease(board).map(describe)})))
+    });
+    taken.await
+}
+
+/// Returns the status board. `you` is the agent that asks.
+pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: bool) -> Result<Answer> {
+    let (mut agents, links) = meshwork.read(|board| {
+        // In a large team, roles and reports are shortened so that every agent has its row.
+        let text_bytes = (MAX_LIST_BYTES / board.agents.len().max(1)).saturating_sub(ROW_BYTES) / 2;
+        let agents: Vec<_> = board.agents.keys().map(|name| row(board, name, you, text_bytes)).collect();
+        let links: Vec<_> = board.links.keys().filter(|_| !is_guest).cloned().collect();
+        (agents, links)
+    });
+    let count = agents.len();
+    cut_to_fit(&mut agents);
+    let more = Some(count - agents.len()).filter(|more| *more > 0);
+    let states = try_join_all(links.iter().map(|target| link_state(meshwork, target))).await?;
+    let link = |(target, state)| json!({"meshwork": target, "state": state});
+    let links = (!is_guest).then(|| links.iter().zip(states).map(link).collect::<Vec<Value>>());
+    Ok(fields(json!({"meshwork": meshwork.name(), "agents": agents, "links": links, "more": more})))
+}
+
+/// Returns `linked` if the target wants the link too, and otherwise `pending`.
+pub(super) async fn link_state(meshwork: &Meshwork, target: &str) -> Result<&'static str> {
+    let id = meshwork.identity()?.id;
+    match meshwork.room.sibling(target).get::<String>(&key::link(meshwork.name())).await {
+        Ok(Some(link)) if link.value == id => Ok("linked"),
+        Err(error) if error.code != Code::MeshworkUnknown => Err(error),
+        _ => Ok("pending"),
+    }
+}
+
+fn row(board: &Board, name: &str, you: Option<&str>, text_bytes: usize) -> Answer {
+    fields(json!({
+        "name": name,
+        "role": board.agents.get(name).map(|agent| shorten(&agent.value.role, text_bytes)),
+        "status": status_of(board, name),
+        "doing": board.reports.get(name).map(|report| shorten(&report.value, text_bytes)),
+        "seen": last_seen(board, name),
+        "client": board.live.get(name).map(|live| &live.value.client),
+        "you": (you == Some(name)).then_some(true),
+    }))
+}
+
+/// Returns the time of the agent's last recorded sign of life.
+pub(crate) fn last_seen(board: &Board, agent: &str) -> Option<String> {
+    let times = [
+        board.live.get(agent).map(|record| record.time),
+        board.activity.get(agent).map(|record| record.time),
+        board.inboxes.get(agent).map(|record| record.time),
+    ];
+    times.into_iter().flatten().max_by_key(|time| time.seconds).map(format_time)
+}
+
+fn status_of(board: &Board, agent: &str) -> &'static str {
+    let Some(live) = board.live.get(agent) else { return "offline" };
+    let window = &live.value.window;
+    if board.waits.get(agent).is_some_and(|wait| wait.value.window == *window) {
+        return "waiting";
+    }
+    let has_waited = board.inboxes.get(agent).is_some_and(|inbox| inbox.value.window == *window);
+    match board.activity.get(agent).filter(|activity| activity.value == *window) {
+        Some(activity) if activity.age() < WORKING_FOR => "working",
+        None if !has_waited => "online",
+        _ => "idle",
+    }
+}

@@ -1,0 +1,152 @@
+//! Implements `add_task`, `claim_task` and `done`.
+//!
+//! ```text
+//! open ──claim──► claimed ──done──► done or failed
+//!   ▲                │ released, or the claim ends; failed after the third attempt
+//!   └────────────────┘
+//! ```
+
+mod list;
+mod store;
+
+use serde_json::json;
+
+use super::{Answer, Arguments, fields};
+use crate::actor::Actor;
+use crate::board::MAX_ATTEMPTS;
+use crate::error::{Code, Error, Result, check_count, check_length};
+use crate::limits::{MAX_DETAIL_BYTES, MAX_OPEN_TASKS, MAX_REPORT_BYTES};
+use crate::names::random_id;
+use crate::records::{Assignment, Message, MessageKind, Task, TaskState, key};
+use crate::room::{format_time, now, revision_of};
+use crate::transaction::{Transaction, to_json};
+pub(crate) use list::list;
+use store::{load_for_update, save, show};
+
+/// Name of the counter of task ids.
+const COUNTER: &str = "tasks";
+
+pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
+    let assignee = arguments.text("assignee").filter(|name| !name.is_empty());
+    store::close_exhausted(&actor.meshwork).await?;
+    actor.meshwork.read(|board| {
+        check_count("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
+        let number = board.counter(COUNTER) + 1;
+        board.set_counter(COUNTER, number, transaction);
+        let task = Task {
+            id: format!("t{number}"),
+            title: title.to_owned(),
+            detail: detail.map(str::to_owned),
+            by: actor.agent.clone(),
+            time: format_time(now()),
+            progress: None,
+            report: None,
+            assignment: Assignment {
+                state: TaskState::Open,
+                priority: arguments.number("priority").unwrap_or(0) as u8,
+                assignee: assignee.map(str::to_owned),
+                holder: None,
+                claim: None,
+                attempt: 0,
+            },
+        };
+        if let Some(assignee) = assignee {
+            board.agent(assignee)?;
+            board.check_space_for(assignee)?;
+            let (from, to, text) = (actor.agent.clone(), [assignee.to_owned()], title.to_owned());
+            let message =
+                Message { kind: MessageKind::Task, from, to, text, reply_to: None, task: Some(task.id.clone()) };
+            board.store(&message, None, transaction);
+        }
+        save(&task, transaction);
+        Ok(fields(json!({"task": show(board, &task, TaskState::Open), "duplicate": false})))
+    })
+}
+
+pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let Actor { meshwork, agent, .. } = actor;
+    let may_take = |task: &Assignment, state| {
+        state == TaskState::Open && task.assignee.as_ref().is_none_or(|assignee| assignee == agent)
+    };
+    let (mut task, state) = match arguments.text("task") {
+        Some(id) => load_for_update(meshwork, id, transaction).await?,
+        None => {
+            let most_urgent = meshwork.read(|board| {
+                let id = *board.tasks_by_urgency(may_take).first()?;
+                transaction.require(&key::assignment(id), revision_of(board.assignments.get(id)));
+                Some(id.to_owned())
+            });
+            let Some(id) = most_urgent else { return Ok(Answer::new()) };
+            // If the task is no longer open, the condition above fails, and the next attempt picks another task.
+            (load_for_update(meshwork, &id, transaction).await?.0, TaskState::Open)
+        }
+    };
+    meshwork.read(|board| {
+        let shown = |task: &Task| show(board, task, TaskState::Claimed);
+        match state {
+            TaskState::Open => {}
+            TaskState::Claimed if task.assignment.holder.as_ref() == Some(agent) => {
+                return Ok(fields(json!({"task": shown(&task)})));
+            }
+            TaskState::Claimed => {
+                let taken = Error::new(Code::TaskTaken, "another agent works on this task; take another one");
+                return Err(taken.with("holder", &task.assignment.holder).with("until", shown(&task).get("until")));
+            }
+            TaskState::Done | TaskState::Failed => {
+                return Err(Error::new(Code::TaskClosed, "this task is closed; take another one").with("state", state));
+            }
+        }
+        let (claims, ttl) = (board.claims.get(agent), actor.caller.shared.options.claim_ttl);
+        let claim = claims.map_or_else(random_id, |claims| claims.value.clone());
+        transaction.require(&key::claims(agent), revision_of(claims));
+        transaction.put_for(&key::claims(agent), &claim, ttl);
+        task.assignment.state = TaskState::Claimed;
+        task.assignment.holder = Some(agent.clone());
+        task.assignment.claim = Some(claim);
+        task.assignment.attempt += 1;
+        save(&task, transaction);
+        let mut shown = shown(&task);
+        shown.insert("until".into(), json!(format_time((std::time::SystemTime::now() + ttl).into())));
+        Ok(fields(json!({"task": shown})))
+    })
+}
+
+/// Plans the tool `done`.
+pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
+    let Actor { meshwork, agent, .. } = actor;
+    let (report, id) = (arguments.required("report")?, arguments.text("task"));
+    check_length(Code::MessageTooLong, "report", report, MAX_REPORT_BYTES)?;
+    let mut shown = None;
+    if let Some(id) = id {
+        let (mut task, state) = load_for_update(meshwork, id, transaction).await?;
+        let next = match arguments.text("state") {
+            Some("working") => TaskState::Claimed,
+            Some("released") if task.assignment.attempt < MAX_ATTEMPTS => TaskState::Open,
+            Some("released" | "failed") => TaskState::Failed,
+            _ => TaskState::Done,
+        };
+        let was_mine = task.assignment.holder.as_ref() == Some(agent);
+        let show = |task: &Task, state| meshwork.read(|board| show(board, task, state));
+        // A repeated call finds the state that the first call wrote.
+        if was_mine && next != TaskState::Claimed && task.assignment.state == next && task.assignment.claim.is_none() {
+            return Ok(fields(json!({"task": show(&task, state)})));
+        }
+        if !was_mine || state != TaskState::Claimed {
+            let lost = Error::new(Code::ClaimLost, "you do not hold this task, so nothing was changed; claim it first");
+            return Err(lost.with("task", show(&task, state)));
+        }
+        task.report = Some(report.to_owned());
+        let progress = arguments.number("progress").map(|progress| progress as u8);
+        task.progress = if next == TaskState::Done { Some(100) } else { progress.or(task.progress) };
+        task.assignment.state = next;
+        task.assignment.claim.take_if(|_| next != TaskState::Claimed);
+        save(&task, transaction);
+        shown = Some(show(&task, next));
+    }
+    transaction.put(&key::report(agent), &report);
+    let state = shown.as_ref().and_then(|task| task.get("state"));
+    let entry = fields(json!({"from": agent, "report": report, "task": id, "state": state}));
+    transaction.post("mesh.report", to_json(&entry));
+    Ok(fields(json!({"task": shown})))
+}

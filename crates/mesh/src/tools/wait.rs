@@ -1,0 +1,208 @@
+//! Implements `wait`: confirms earlier messages, and blocks until there are new ones.
+//!
+//! Only a later wait confirms a message, so it does not matter how a wait ends or whether its answer arrives. While
+//! blocked, a wait holds no stream and no task of its own.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use serde_json::json;
+use tokio::time::{Instant, sleep_until};
+
+use super::{Answer, fields, messages};
+use crate::actor::Actor;
+use crate::board::Board;
+use crate::error::{Code, Error, Result};
+use crate::names::random_id;
+use crate::records::{Wait, key};
+use crate::room::revision_of;
+use crate::transaction::Transaction;
+
+/// Time by which the record of a wait outlives the wait, if its gateway dies.
+const RECORD_GRACE: Duration = Duration::from_secs(30);
+
+/// The reason for which a blocked wait goes on.
+enum Woken {
+    /// There are messages, or the time is over.
+    ToAnswer,
+    /// A newer wait has begun, or the client cancelled this one.
+    Superseded,
+    /// The gateway stops, or the window's lease has ended. The client should call again.
+    Interrupted,
+}
+
+/// One call of `wait`. Dropping it removes its record.
+struct Waiting {
+    actor: Arc<Actor>,
+    record: Wait,
+    /// True while the room may hold `record`.
+    is_recorded: bool,
+}
+
+pub(crate) async fn wait(
+    actor: &Arc<Actor>,
+    after: Option<u64>,
+    duration: Duration,
+    request: String,
+) -> Result<Answer> {
+    let after = after.unwrap_or(0);
+    // The revision is 0 only for the moment in which the mirror reloads.
+    if (1..after).contains(&actor.meshwork.mirror.revision()) {
+        return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
+    }
+    let _permit = actor.caller.shared.admit_wait()?;
+    let key_lasts = actor.caller.expires.and_then(|end| SystemTime::try_from(end).ok());
+    let key_lasts = key_lasts.map(|end| end.duration_since(SystemTime::now()).unwrap_or_default());
+    let duration = duration.min(key_lasts.unwrap_or(duration));
+    let deadline = Instant::now() + duration;
+
+    let mut waiting = Waiting::new(actor, request);
+    let begun = Box::pin(waiting.answer_or_record(after, duration)).await?;
+    let answer = match begun {
+        Some(answer) => answer,
+        None => match waiting.block(deadline).await? {
+            Woken::ToAnswer => Box::pin(waiting.finish()).await?,
+            Woken::Superseded => waiting.empty_answer(true),
+            Woken::Interrupted => return Ok(waiting.empty_answer(false)),
+        },
+    };
+    waiting.is_recorded = false;
+    Ok(answer)
+}
+
+impl Waiting {
+    fn new(actor: &Arc<Actor>, request: String) -> Waiting {
+        actor.seat.waits.fetch_add(1, Ordering::Relaxed);
+        let record = Wait { id: random_id(), window: actor.window_id().to_owned(), request };
+        Waiting { actor: actor.clone(), record, is_recorded: true }
+    }
+
+    fn is_newest(&self, board: &Board) -> bool {
+        board.waits.get(&self.actor.agent).is_some_and(|wait| wait.value.id == self.record.id)
+    }
+
+    /// Confirms the messages up to `after`. Answers if there are messages or `duration` is zero. Otherwise stores the
+    /// wait's record and returns `None`. Either way, an older wait of the agent ends.
+    async fn answer_or_record(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
+        let meshwork = &self.actor.meshwork;
+        let attempt = || self.plan(after, duration, false);
+        let (answer, committed) = meshwork.change(attempt).await?;
+        if answer.is_none() {
+            // `block` must not mistake a lagging board for a newer wait.
+            meshwork.mirror.catch_up(committed.board_revision, &meshwork.room).await?;
+        }
+        Ok(answer)
+    }
+
+    async fn finish(&self) -> Result<Answer> {
+        self.actor.caller.check_key().await?;
+        let (answer, _) = self.actor.meshwork.change(|| self.plan(0, Duration::ZERO, true)).await?;
+        Ok(answer.unwrap_or_else(|| self.empty_answer(true)))
+    }
+
+    /// Plans the first or the last commit of a wait. Returns no answer if the wait must block, or if it has blocked
+    /// and is no longer the agent's newest.
+    async fn plan(&self, after: u64, duration: Duration, has_blocked: bool) -> Result<(Transaction, Option<Answer>)> {
+        let Actor { meshwork, agent, .. } = &*self.actor;
+        let mut transaction = Transaction::default();
+        let planned = meshwork.read(|board| {
+            self.actor.check(board)?;
+            if has_blocked && !self.is_newest(board) {
+                return Ok(None);
+            }
+            self.actor.guard(board, &mut transaction)?;
+            let stored = board.inboxes.get(agent);
+            let mut inbox = board.inbox(agent, self.actor.window_id());
+            inbox.confirm(after);
+            let (page, given) = (board.unconfirmed(agent, &inbox), inbox.given);
+            let is_woken = inbox.is_woken_by(&page);
+            let answers = is_woken || duration.is_zero();
+            if answers {
+                inbox.give(page.last_id().unwrap_or(0));
+            }
+            transaction.require(&key::inbox(agent), revision_of(stored));
+            if stored.is_none_or(|stored| stored.value != inbox) {
+                transaction.put(&key::inbox(agent), &inbox);
+            }
+            if !answers {
+                transaction.put_for(&key::wait(agent), &self.record, duration + RECORD_GRACE);
+            } else if let Some(wait) = board.waits.get(agent) {
+                transaction.require(&key::wait(agent), wait.revision);
+                transaction.delete(&key::wait(agent));
+            }
+            Ok::<_, Error>(answers.then_some((page, given, inbox.confirmed, is_woken)))
+        })?;
+        let Some((page, given, confirmed, is_woken)) = planned else { return Ok((transaction, None)) };
+        let answer = json!({
+            "messages": messages::load(meshwork, &page, given).await?,
+            "after": page.last_id().unwrap_or(confirmed),
+            "timed_out": !is_woken,
+            "more": page.more.then_some(true),
+        });
+        Ok((transaction, Some(fields(answer))))
+    }
+
+    async fn block(&self, deadline: Instant) -> Result<Woken> {
+        let Actor { caller, meshwork, seat, .. } = &*self.actor;
+        let mut revocations = caller.shared.credentials.revocations();
+        revocations.mark_unchanged();
+        let mut time_is_over = pin!(sleep_until(deadline));
+        loop {
+            let changed = seat.changed.notified();
+            if let Some(woken) = meshwork.read(|board| self.look(board))? {
+                return Ok(woken);
+            }
+            tokio::select! {
+                () = changed => {}
+                () = &mut time_is_over => return Ok(Woken::ToAnswer),
+                () = caller.shared.closing.cancelled() => return Ok(Woken::Interrupted),
+                Ok(()) = revocations.changed() => match Box::pin(caller.check_key()).await {
+                    Err(error) if error.code == Code::Revoked => return Err(error),
+                    // If the check failed, `finish` repeats it before any message is given.
+                    _ => {}
+                },
+            }
+        }
+    }
+
+    fn look(&self, board: &Board) -> Result<Option<Woken>> {
+        self.actor.check(board)?;
+        let inbox = board.inbox(&self.actor.agent, self.actor.window_id());
+        Ok(if self.actor.own_lease(board).is_none() {
+            Some(Woken::Interrupted)
+        } else if !self.is_newest(board) {
+            Some(Woken::Superseded)
+        } else {
+            inbox.is_woken_by(&board.unconfirmed(&self.actor.agent, &inbox)).then_some(Woken::ToAnswer)
+        })
+    }
+
+    fn empty_answer(&self, superseded: bool) -> Answer {
+        let after = self.actor.meshwork.read(|board| board.inbox(&self.actor.agent, "").confirmed);
+        let flag = superseded.then_some(true);
+        fields(json!({"messages": [], "after": after, "timed_out": !superseded, "superseded": flag}))
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.actor.seat.waits.fetch_sub(1, Ordering::Relaxed);
+        // After a gateway's stop, the agent's next wait replaces the record.
+        if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {
+            return;
+        }
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        let (room, key) = (self.actor.meshwork.room.clone(), key::wait(&self.actor.agent));
+        let id = std::mem::take(&mut self.record.id);
+        // A record that stays only makes the status board show "waiting" for too long.
+        runtime.spawn(async move {
+            let wait = room.get::<Wait>(&key).await.ok()?.filter(|wait| wait.value.id == id)?;
+            let mut transaction = Transaction::default();
+            transaction.require(&key, wait.revision);
+            transaction.delete(&key);
+            transaction.commit(&room).await.ok()
+        });
+    }
+}
