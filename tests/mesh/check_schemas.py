@@ -103,7 +103,14 @@ def problems_of(case: Case, program: Path, address: str, schema: dict[str, Any])
         command += ["setup", MESH, AGENT, "--editor", case.editor, "--dir", str(workspace), "--address", address]
         command += ["--yes", *case.flags]
         done = subprocess.run(
-            command, env=environment, cwd=home, input="", capture_output=True, text=True, timeout=TIMEOUT_SECONDS
+            command,
+            env=environment,
+            cwd=home,
+            input="",
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+            check=False,
         )
         file = workspace / case.file
         if done.returncode != 0 or not file.is_file():

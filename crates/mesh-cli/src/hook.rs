@@ -13,7 +13,8 @@ use tokio::time::timeout;
 
 use crate::api::Api;
 use crate::login;
-use crate::workspace::Workspace;
+use crate::setup::journal::Journal;
+use crate::workspace::Machine;
 
 /// Longest input that is read. The input contains the model's last message.
 const MAX_INPUT_BYTES: u64 = 16 << 20;
@@ -53,11 +54,14 @@ async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let project = std::env::var_os("CLAUDE_PROJECT_DIR").map(PathBuf::from);
     let current = event.cwd.or_else(|| std::env::current_dir().ok());
     let mut folders = project.as_deref().into_iter().chain(current.as_deref().into_iter().flat_map(Path::ancestors));
-    let Some(workspace) = folders.find_map(|folder| Workspace::read(folder).transpose()).transpose()? else {
+    // Only the record of `setup` is trusted. A file in the folder may have come with cloned code, and must not decide
+    // where the key is sent.
+    let journal = Journal::load(&Machine::from_environment()?)?;
+    let Some(workspace) = folders.find_map(|folder| journal.workspace(&folder.canonicalize().ok()?)) else {
         return Ok(None);
     };
-    let slot = &workspace.slot;
-    let api = Api::new(&login::find(address.or(Some(&workspace.address)), Some(slot))?)?;
+    let (slot, recorded_address) = (workspace.slot()?, workspace.editors.last().map(|editor| editor.address.as_str()));
+    let api = Api::new(&login::find(address.or(recorded_address), Some(&slot))?)?;
     let path = format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent);
     let agent = timeout(ANSWER_WITHIN, api.get(&path)).await.context("the gateway did not answer in time")??;
     Ok(decision_for(&agent))

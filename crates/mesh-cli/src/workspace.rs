@@ -14,10 +14,10 @@ use crate::slot::Slot;
 /// Name of the file that marks a folder as a workspace.
 pub(crate) const FILE_NAME: &str = ".conclave-mesh.json";
 
-/// The content of a workspace's `.conclave-mesh.json`.
+/// The content of a workspace's `.conclave-mesh.json`. The file's address is not read, because the file may have come
+/// with cloned code.
 pub(crate) struct Workspace {
     pub slot: Slot,
-    pub address: String,
     /// Name of the editor that was last set up or started here.
     pub editor: Option<String>,
 }
@@ -26,7 +26,6 @@ pub(crate) struct Workspace {
 struct Fields {
     meshwork: String,
     agent: String,
-    address: String,
     editor: Option<String>,
 }
 
@@ -41,6 +40,6 @@ impl Workspace {
     fn parse(text: &str) -> Result<Workspace> {
         let fields: Fields = serde_json::from_value(Format::Json.read(text)?)?;
         let slot = Slot::new(&fields.meshwork, &fields.agent)?;
-        Ok(Workspace { slot, address: fields.address, editor: fields.editor })
+        Ok(Workspace { slot, editor: fields.editor })
     }
 }

@@ -66,12 +66,17 @@ impl Actor {
     /// Refuses a guest that was revoked, and a window that is not allowed to speak.
     pub fn check(&self, board: &Board) -> Result<()> {
         self.require_membership(board, &mut Transaction::default())?;
-        let Some(other) = self.other_lease(board) else { return Ok(()) };
+        let other = self.other_lease(board);
+        let is_dismissed = board.dismissed.get(&self.agent).is_some_and(|window| window.value == self.window_id());
+        if other.is_none() && !is_dismissed {
+            return Ok(());
+        }
         let message = format!(
             "{} is live in another window; stop, or ask your user whether to call meshcode_take_over",
             self.agent
         );
-        Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", describe(other)))
+        let elsewhere = other.map_or_else(|| json!({"client": "an editor that is starting"}), describe);
+        Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", elsewhere))
     }
 
     /// Makes the transaction depend on the guest's membership.
@@ -91,6 +96,7 @@ impl Actor {
         self.check(board)?;
         self.require_membership(board, transaction)?;
         let Some(window) = &self.window else { return Ok(()) };
+        transaction.require(&key::dismissed(&self.agent), revision_of(board.dismissed.get(&self.agent)));
         let shared = &self.caller.shared;
         match self.own_lease(board) {
             Some(lease) if lease.age() < shared.window_ttl() / RENEWALS_PER_LEASE => {

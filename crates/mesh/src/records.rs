@@ -35,6 +35,9 @@ keys! {
     agent "board/agents/";
     /// `Live`, by agent. Expires unless the window renews it.
     live "board/live/";
+    /// The id of a window that its user has freed for another editor, by agent. That window cannot take the lease again
+    /// until this record expires, except by `take_over`.
+    dismissed "board/dismissed/";
     /// A random text that the agent's claimed tasks refer to, by agent. When it expires, these tasks are open again.
     claims "board/claims/";
     /// The id of the window that last called a tool other than `wait`, by agent. Written at most once a minute.

@@ -53,6 +53,13 @@ pub const IDENTITY: Pins = Pins {
     folder: "tests/identity",
     files: &["package.json", "package-lock.json"],
 };
+/// The official MCP inspector with the Node that runs it, and the MCP SDK for Python, for the `mesh_team` suite.
+pub const MCP: Pins = Pins {
+    name: "mcp",
+    variable: "CONCLAVE_MCP",
+    folder: "tests/mesh",
+    files: &["package.json", "package-lock.json", REQUIREMENTS],
+};
 /// The web page's dependencies and build tools.
 pub const PAGE: Pins = Pins {
     name: "page",
@@ -78,7 +85,7 @@ pub const CHART: Pins = Pins {
 };
 
 /// The package sets whose folders are passed to the tests.
-pub const FOR_TESTS: [&Pins; 5] = [&EDITORS, &BROWSER, &IDENTITY, &PAGE, &CHART];
+pub const FOR_TESTS: [&Pins; 6] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &PAGE, &CHART];
 
 impl Pins {
     /// Installs the packages for tests and returns their folder, or `None` if the installation fails. After a failed

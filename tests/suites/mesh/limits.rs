@@ -115,7 +115,7 @@ async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixt
 /// Returns texts of this many bytes: two that JSON leaves as they are, and three that JSON or UTF-8 makes longer than
 /// their number of characters.
 fn texts_of(bytes: usize) -> Vec<String> {
-    ["x", "y", "\"", "ü", "🙂"].map(|character| character.repeat(bytes / character.len())).to_vec()
+    ["x", "y", "\"x", "ü", "🙂"].map(|character| character.repeat(bytes / character.len())).to_vec()
 }
 
 /// Calls a tool, and checks the size of the text that the editor gives to the model.

@@ -19,13 +19,15 @@ pub(super) fn from_management(response: &Response<Bytes>) -> Result<Value> {
 /// Reads the response to a `tools/call`, which is JSON or server-sent events.
 pub(super) fn from_tool(response: &Response<Bytes>) -> Result<Value> {
     let content_type = response.headers().get(http::header::CONTENT_TYPE);
-    let mut reply = if content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/event-stream")) {
+    let reply = if content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/event-stream")) {
         reply_in_events(&String::from_utf8_lossy(response.body()))
             .ok_or_else(|| NoAnswer::Lost("the gateway ended the call without an answer; try again".to_owned()))?
     } else {
         from_management(response)?
     };
-    match reply.pointer_mut("/result/structuredContent").map(Value::take) {
+    // Only the text holds both answers and errors.
+    let text = reply.pointer("/result/content/0/text").and_then(Value::as_str);
+    match text.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
         Some(answer) if answer["ok"] == true => Ok(answer),
         Some(answer) if answer["error"] == "unavailable" => {
             Err(refusal(StatusCode::SERVICE_UNAVAILABLE, &answer).into())
@@ -86,7 +88,7 @@ mod tests {
 
     #[test]
     fn tool_answer_is_read_from_json_and_from_events() {
-        let reply = r#"{"id": 1, "result": {"structuredContent": {"ok": true, "created": true}}}"#;
+        let reply = r#"{"id": 1, "result": {"content": [{"text": "{\"ok\": true, \"created\": true}"}]}}"#;
         assert_eq!(from_tool(&response(200, "application/json", reply)).unwrap()["created"], true);
         let events = format!(": quiet\n\ndata: {{\"method\": \"notifications/progress\"}}\n\ndata: {reply}\r\n\r\n");
         assert_eq!(from_tool(&response(200, "text/event-stream", &events)).unwrap()["created"], true);
@@ -97,7 +99,8 @@ mod tests {
     fn tool_errors_and_protocol_errors_are_refusals() {
         let refusal = |reply: &str| refused(from_tool(&response(200, "application/json", reply)));
         let tool_error = |code: &str| {
-            refusal(&format!(r#"{{"result": {{"structuredContent": {{"ok": false, "error": "{code}"}}}}}}"#))
+            let text = serde_json::json!({"ok": false, "error": code}).to_string();
+            refusal(&serde_json::json!({"result": {"content": [{"text": text}]}}).to_string())
         };
         assert_eq!(tool_error("name_taken").error, "name_taken");
         assert_eq!(tool_error("unavailable").status, 503);

@@ -54,12 +54,17 @@ pub(super) async fn send(caller: Arc<Caller>, meshwork: &str, mut body: Fields) 
     tools::call_as_agent(&actor, "send", &arguments, None).await
 }
 
-/// Ends the lease of the agent's live window, so that the next window that calls becomes live.
+/// Ends the lease of the agent's live window, so that the next other window that calls becomes live.
 pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Result<Answer> {
     let actor = Actor::new(caller, meshwork, Some(agent), None).await?;
     let freed = actor.meshwork.change_board(|board, transaction| {
         actor.require_membership(board, transaction)?;
-        let lease = board.live.get(agent).inspect(|lease| end_lease(agent, lease, transaction));
+        let lease = board.live.get(agent);
+        if let Some(lease) = lease {
+            end_lease(agent, lease, transaction);
+            // Otherwise the old window would take the lease again before the new editor has started.
+            transaction.put_for(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
+        }
         Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))
     });
     freed.await

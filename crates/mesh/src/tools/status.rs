@@ -26,7 +26,7 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     meshwork.read(|board| {
         let elsewhere = actor.other_lease(board).map(describe);
         Ok(fields(json!({
-            "live": elsewhere.is_none(),
+            "live": actor.check(board).is_ok(),
             "account": caller.kind(),
             "meshwork": meshwork.name(),
             "agent": agent,
@@ -42,6 +42,7 @@ pub(super) async fn take_over(actor: &Actor) -> Result<Answer> {
     let taken = actor.meshwork.change_board(|board, transaction| {
         actor.require_membership(board, transaction)?;
         grant_lease(&actor.caller.shared, board, &actor.agent, window, transaction);
+        transaction.delete(&key::dismissed(&actor.agent));
         Ok(fields(json!({"taken_from": actor.other_lease(board).map(describe)})))
     });
     taken.await
