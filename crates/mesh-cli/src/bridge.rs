@@ -10,7 +10,7 @@ mod gateway;
 mod request;
 mod stdio;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::pin::pin;
 use std::time::Duration;
@@ -56,7 +56,13 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
     let gateway = Gateway::new(args.slot, Duration::from_secs(args.hold), address)?;
     let mut input = stdio::read_lines()?;
     let (output, written) = stdio::write_lines()?;
-    let bridge = Bridge { gateway, output, open_calls: RefCell::default(), closing: CancellationToken::new() };
+    let bridge = Bridge {
+        gateway,
+        output,
+        open_calls: RefCell::default(),
+        open_waits: Cell::new(0),
+        closing: CancellationToken::new(),
+    };
     {
         let mut pings = Box::pin(bridge.ping_forever());
         let mut open_lines = FuturesUnordered::new();
@@ -89,6 +95,7 @@ struct Bridge {
     output: Output,
     /// Cancels each open request, by the request's id as JSON text.
     open_calls: RefCell<HashMap<String, CancellationToken>>,
+    open_waits: Cell<usize>,
     /// Cancels all waits when the bridge shuts down.
     closing: CancellationToken,
 }
@@ -157,7 +164,10 @@ impl Bridge {
         self.gateway.note_editor(&request);
         Box::pin(async move {
             let call = Call::new(&self.gateway, &self.output, &request);
+            let waits = usize::from(request.is_wait());
+            self.open_waits.update(|open| open + waits);
             let answer = cancelled.run_until_cancelled(call.answer()).await;
+            self.open_waits.update(|open| open - waits);
             if answer.is_none() {
                 self.gateway.cancel(&request).await;
             }
@@ -169,7 +179,8 @@ impl Bridge {
     async fn ping_forever(&self) {
         loop {
             sleep(PING_EVERY).await;
-            if self.gateway.ping().await {
+            // The gateway itself keeps a waiting window live, at less cost than a ping.
+            if self.open_waits.get() == 0 && self.gateway.ping().await {
                 call::announce_tools(&self.gateway, &self.output).await;
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use conclave_client::ClientError;
 use conclave_proto::v1::{self, CredentialKind, GetCallerRequest};
 use prost_types::Timestamp;
+use tokio::sync::watch;
 
 use crate::error::{Code, Error, Result};
 use crate::meshwork::{self, Meshwork};
@@ -22,6 +23,8 @@ pub(crate) struct Caller {
     /// The id of the guest's `Member` record; `None` for an account.
     pub member: Option<String>,
     pub expires: Option<Timestamp>,
+    /// Changes if the key may have been revoked since it was verified.
+    pub revocations: watch::Receiver<()>,
 }
 
 /// Asks the gateway whose credential this is.
@@ -45,6 +48,8 @@ fn refusal(error: ClientError) -> Error {
 
 impl Caller {
     pub async fn authenticate(shared: Arc<Shared>, key: String) -> Result<Caller> {
+        let mut revocations = shared.credentials.revocations();
+        revocations.mark_unchanged();
         let caller = identify(&shared, &key).await.map_err(refusal)?;
         let is_account = caller.scopes.iter().any(|scope| scope == "mesh" || scope == "admin");
         let member = match caller.credential() {
@@ -66,6 +71,7 @@ impl Caller {
             only: (!caller.room.is_empty()).then(|| last_part(&caller.room)),
             member,
             expires: caller.expire_time,
+            revocations,
         })
     }
 

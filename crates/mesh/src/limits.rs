@@ -5,12 +5,19 @@ pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
 pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
+/// Maximum number of a meshwork's event streams at one gateway.
+pub(crate) const MAX_EVENT_STREAMS: usize = 100;
+/// A closed task is deleted once this many later tasks were added. Its reports stay in the room's log.
+pub(crate) const KEPT_TASKS: u64 = 10_000;
 
 /// Number of recent messages that are kept for `read` although their recipients have confirmed them.
 pub(crate) const KEPT_MESSAGES: usize = 1_000;
 /// Maximum number of unconfirmed messages that are addressed to one agent by name.
 pub(crate) const MAX_INBOX_MESSAGES: usize = 1_000;
-/// Maximum number of messages in a meshwork. At the limit, each new message replaces the oldest broadcast.
+/// Maximum number of broadcasts that an agent has not confirmed. An agent whose editor never opens stops further
+/// broadcasts at this limit, and leaves space for messages by name.
+pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
+/// Maximum number of messages in a meshwork.
 pub(crate) const MAX_MESSAGES: usize = 10_000;
 /// Maximum number of messages that await delivery to one linked meshwork.
 pub(crate) const MAX_OUTBOX_MESSAGES: usize = 100;

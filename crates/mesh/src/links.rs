@@ -58,8 +58,7 @@ pub(crate) async fn send(
             reply_to: answered.and_then(|letter| letter.origin),
             ..message.clone()
         };
-        let outgoing = Outgoing { source, offset: transaction.next_offset(), message };
-        transaction.put(&format!("{outbox}{}", random_id()), &outgoing);
+        transaction.put_after_post(&format!("{outbox}{}", random_id()), |offset| Outgoing { source, offset, message });
         Ok(())
     })
 }

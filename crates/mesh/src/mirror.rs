@@ -17,6 +17,7 @@ use tonic::Status;
 
 use crate::board::{Affected, Board};
 use crate::error::{Code, Error, Result};
+use crate::limits::MAX_EVENT_STREAMS;
 use crate::records::{BOARD, IDENTITY};
 use crate::room::Room;
 use crate::upkeep::{self, CallLog};
@@ -25,6 +26,8 @@ use crate::upkeep::{self, CallLog};
 const MAX_MIRRORS: usize = 20_000;
 /// Maximum number of boards that load at once, so that a restarted gateway does not flood the hosts.
 const MAX_LOADING: usize = 64;
+/// Time after which a watch that does not open stops counting as loading. A shard without a leader must not block others.
+const OPENING_COUNTED_FOR: Duration = Duration::from_millis(500);
 /// Time for which an unused mirror is kept. Longer than the interval at which the bridge pings.
 const LINGER: Duration = Duration::from_secs(60);
 /// Pause before a broken watch is opened again.
@@ -52,6 +55,8 @@ pub(crate) struct Mirror {
     /// Held while adding agents, or adding or claiming tasks, so that calls at one gateway do not race each other.
     pub team_turn: tokio::sync::Mutex<()>,
     pub calls: CallLog,
+    /// One permit for each event stream that the meshwork may have at this gateway.
+    pub feeds: Arc<Semaphore>,
 }
 
 /// The calls of one agent at this gateway.
@@ -126,6 +131,7 @@ impl Mirror {
             last_used: Mutex::new(Instant::now()),
             team_turn: Default::default(),
             calls: CallLog::default(),
+            feeds: Arc::new(Semaphore::new(MAX_EVENT_STREAMS)),
         }
     }
 
@@ -181,7 +187,12 @@ impl Mirror {
     /// Loads the board and applies its changes, and starts again after any failure. Never returns.
     async fn follow(&self, room: &Room) {
         loop {
+            let began = Instant::now();
             let ended = Box::pin(self.watch(room)).await;
+            // All mirrors of a project share the edge's token, so they resume instead of reloading together.
+            if ended.reason == Some(ErrorReason::TokenExpired) && began.elapsed() > RELOAD_PAUSE {
+                continue;
+            }
             self.revision.send_replace(0);
             if ended.reason == Some(ErrorReason::RoomNotFound) {
                 *self.board.write() = Board::default();
@@ -196,11 +207,20 @@ impl Mirror {
     /// Follows one watch stream, and returns the reason for its end.
     async fn watch(&self, room: &Room) -> ClientError {
         let shared = &room.shared;
-        let mut loading = shared.mirrors.loading.acquire().await.ok();
+        let loading = shared.mirrors.loading.acquire().await.ok();
+        let (parent, after_revision) = (room.path(), self.revision());
         let request =
-            WatchEntriesRequest { parent: room.path(), prefix: BOARD.into(), progress: true, ..Default::default() };
+            WatchEntriesRequest { parent, after_revision, prefix: BOARD.into(), progress: true, ..Default::default() };
         let opened = async { shared.client(&shared.token(&room.project)?)?.watch_entries(request).await };
-        let mut stream = match Box::pin(opened).await {
+        let mut opened = Box::pin(opened);
+        let (opened, mut loading) = match timeout(OPENING_COUNTED_FOR, &mut opened).await {
+            Ok(opened) => (opened, loading),
+            Err(_) => {
+                drop(loading);
+                (opened.await, None)
+            }
+        };
+        let mut stream = match opened {
             Ok(stream) => stream,
             Err(error) => return error,
         };

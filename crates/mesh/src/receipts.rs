@@ -52,11 +52,19 @@ impl Receipts {
         for ((kind, key), receipt) in self.keys.iter().zip(found) {
             transaction.require(key, revision_of(receipt.as_ref()));
             let Some(stored) = receipt else { continue };
-            let Receipt { words, given: given_then, offset, mut answer } = stored.value;
+            let Receipt { words, given: given_then, envelope, mut answer } = stored.value;
             if *kind == Match::Words && (words != self.words || given_then != given) {
                 continue;
             }
-            answer.extend(offset.map(|offset| ("id".to_owned(), json!(stored.revision.saturating_sub(offset)))));
+            if let Some(name) = envelope {
+                let meshwork = &actor.meshwork;
+                meshwork.mirror.barrier(&meshwork.room).await?;
+                // A message that has left the history has no id any more. The receipt's revision sorts in its place.
+                answer.insert(
+                    "id".into(),
+                    json!(meshwork.read(|board| board.letter_id(&name)).unwrap_or(stored.revision)),
+                );
+            }
             if *kind != Match::CallId {
                 answer.insert("duplicate".into(), json!(true));
             }
@@ -69,8 +77,8 @@ impl Receipts {
     pub fn store(&self, actor: &Actor, answer: &Answer, lacks_id: bool, transaction: &mut Transaction) {
         let given = actor.meshwork.read(|board| board.given(&actor.agent));
         for (_, key) in &self.keys {
-            let offset = lacks_id.then(|| transaction.next_offset());
-            let receipt = Receipt { words: self.words.clone(), given, offset, answer: answer.clone() };
+            let envelope = transaction.envelope_name.clone().filter(|_| lacks_id);
+            let receipt = Receipt { words: self.words.clone(), given, envelope, answer: answer.clone() };
             transaction.put_for(key, &receipt, RECEIPT_TTL);
         }
     }

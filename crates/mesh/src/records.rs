@@ -64,7 +64,7 @@ keys! {
     outgoing "outbox/";
     /// `Task`, by its id.
     task "tasks/";
-    /// `Assignment` of a closed task, by `STATE/TIME-DESCENDING/TASK`.
+    /// `Assignment` of a closed task, by `STATE/DESCENDING-NUMBER/TASK`.
     closed "closed/";
     /// The text of a launch prompt, by agent.
     prompt "prompts/";
@@ -236,7 +236,7 @@ pub(crate) struct Receipt {
     pub words: String,
     /// The caller's `Inbox::given` at the time of the call.
     pub given: u64,
-    /// Set if the answer lacks the `id` of the message that the call posted.
-    pub offset: Option<u64>,
+    /// Set if the answer lacks the `id` of the message that the call sent: the name of that message's envelope.
+    pub envelope: Option<String>,
     pub answer: Map<String, Value>,
 }

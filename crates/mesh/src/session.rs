@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use serde_json::{Map, Value};
 use tokio::time::Instant;
 
@@ -61,6 +62,8 @@ pub(crate) struct Session {
 impl Session {
     pub async fn open(shared: Arc<Shared>, opening: Opening) -> Result<Session> {
         let Opening { key, mesh, agent, window, client, hold } = opening;
+        // Calls without a window's name count as one window for each key.
+        let window = if window.is_empty() { digest(&[&key]) } else { window };
         let caller = Arc::new(Caller::authenticate(shared, key).await?);
         let Some(mesh) = mesh.or_else(|| caller.only.clone().filter(|_| caller.is_guest())) else {
             return match agent {
@@ -99,7 +102,7 @@ impl Session {
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
         let arguments = Arguments::new(arguments);
         let Some(actor) = self.actor else {
-            return Box::pin(tools::call_as_account(&self.caller, tool, &arguments)).await;
+            return run_to_end(async move { tools::call_as_account(&self.caller, tool, &arguments).await }).await;
         };
         let began = Instant::now();
         let answer = if tool == "wait" {
@@ -108,7 +111,8 @@ impl Session {
             let duration = seconds.map_or(self.hold, |seconds| self.hold.min(Duration::from_secs(seconds)));
             tools::wait(&actor, after, duration, ids.request).await
         } else {
-            Box::pin(tools::call_as_agent(&actor, tool, &arguments, ids.call.as_deref())).await
+            let actor = actor.clone();
+            run_to_end(async move { tools::call_as_agent(&actor, tool, &arguments, ids.call.as_deref()).await }).await
         };
         let error = answer.as_ref().err().map(|error| error.code);
         actor.meshwork.mirror.calls.add(&actor.agent, tool, error, began.elapsed());
@@ -152,4 +156,10 @@ impl Session {
         });
         closed.await
     }
+}
+
+/// Runs a call in a task of its own. A call holds locks that other agents need, so it must not pause when its client
+/// stops reading the response.
+fn run_to_end(call: impl Future<Output = Result<Answer>> + Send + 'static) -> impl Future<Output = Result<Answer>> {
+    tokio::spawn(call).map(|ended| ended.unwrap_or_else(|_| Err(Error::unavailable("the call was interrupted"))))
 }

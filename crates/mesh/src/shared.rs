@@ -1,5 +1,6 @@
 //! Holds what all requests of one gateway's edge share, and makes the edge's calls to the gateway.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -8,7 +9,9 @@ use conclave_client::{Client, ClientError};
 use conclave_network::Network;
 use conclave_proto::methods::Call;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 use crate::error::{Error, Result};
@@ -19,6 +22,8 @@ use crate::{Credentials, Options};
 const CONNECTIONS: usize = 16;
 /// Maximum number of concurrent calls to the gateway. Leaves most of the gateway's own limit to other clients.
 const MAX_CALLS: usize = 512;
+/// Time after which a call stops counting against `MAX_CALLS`. Calls to a shard without a leader must not block others.
+const COUNTED_FOR: Duration = Duration::from_millis(500);
 /// Time limit of one call, including the time that it queues. The gateway itself retries for 10 s.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time after its last sign of life at which a window stops being live, unless claims end sooner.
@@ -32,7 +37,7 @@ pub(crate) struct Shared {
     pub mirrors: Mirrors,
     clients: Vec<Client>,
     next_client: AtomicUsize,
-    calls: Semaphore,
+    calls: Arc<Semaphore>,
     waits: Arc<Semaphore>,
 }
 
@@ -47,7 +52,7 @@ impl Shared {
         Shared {
             clients: (0..CONNECTIONS).map(connect).map(Client::with_request_ids).collect(),
             next_client: AtomicUsize::new(0),
-            calls: Semaphore::new(MAX_CALLS),
+            calls: Arc::new(Semaphore::new(MAX_CALLS)),
             waits: Arc::new(Semaphore::new(options.max_waits)),
             mirrors: Mirrors::new(),
             options,
@@ -77,11 +82,21 @@ impl Shared {
 
     /// Makes one unary call with this token.
     pub async fn call<R: Call>(&self, token: &str, request: R) -> std::result::Result<R::Response, ClientError> {
-        let call = async {
-            let _permit = self.calls.acquire().await;
-            Box::pin(self.client(token)?.call(request)).await
+        let (client, calls) = (self.client(token)?, self.calls.clone());
+        let call = async move {
+            let permit = calls.acquire().await;
+            let mut call = pin!(client.call(request));
+            if let Ok(answer) = timeout(COUNTED_FOR, &mut call).await {
+                return answer;
+            }
+            drop(permit);
+            call.await
         };
-        let answer = tokio::time::timeout(CALL_TIMEOUT, call).await;
-        answer.unwrap_or_else(|_| Err(Status::unavailable("the cluster did not answer in time").into()))
+        // The caller may be a response body, which is not polled while its client does not read. A task of its own
+        // keeps such a call from holding its permit.
+        match AbortOnDropHandle::new(tokio::spawn(timeout(CALL_TIMEOUT, call))).await {
+            Ok(Ok(answer)) => answer,
+            _ => Err(Status::unavailable("the cluster did not answer in time").into()),
+        }
     }
 }

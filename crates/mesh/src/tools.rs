@@ -63,10 +63,8 @@ pub(crate) async fn call_as_agent(
 ) -> Result<Answer> {
     let mut answer = match tool {
         "whoami" => status::whoami(actor).await?,
-        "take_over" => status::take_over(actor).await?,
-        "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set" | "edit_memory" => {
-            Box::pin(write(actor, tool, arguments, call_id)).await?
-        }
+        "take_over" | "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set"
+        | "edit_memory" => Box::pin(write(actor, tool, arguments, call_id)).await?,
         _ => Box::pin(call_after_guard(actor, tool, arguments)).await?,
     };
     let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
@@ -102,7 +100,9 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
     };
     let attempt = || async {
         let mut transaction = Transaction::default();
-        meshwork.read(|board| actor.guard_work(board, &mut transaction))?;
+        if tool != "take_over" {
+            meshwork.read(|board| actor.guard_work(board, &mut transaction))?;
+        }
         if let Some(answer) = receipts.find(actor, &mut transaction).await? {
             return Ok((Transaction::default(), answer));
         }
@@ -121,6 +121,7 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
 
 async fn plan(actor: &Actor, tool: &str, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     match tool {
+        "take_over" => status::take_over(actor, transaction),
         "send" => messages::send(actor, arguments, transaction).await,
         "done" => tasks::report(actor, arguments, transaction).await,
         "add_task" => tasks::add(actor, arguments, transaction).await,

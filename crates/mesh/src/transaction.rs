@@ -14,14 +14,17 @@ use crate::error::Result;
 use crate::records::BOARD;
 use crate::room::Room;
 
-/// The writes are applied in this order: the post, the puts, the deletions. A post and each put take exactly one
-/// revision, so the distance between their revisions is known in advance.
+/// The writes are applied in this order: the post, the puts, the deletions.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
+    /// Number of puts that were made by `put_after_post`. They come first.
+    puts_after_post: usize,
     deletions: Vec<String>,
+    /// The name of the envelope of the message that the transaction stores.
+    pub envelope_name: Option<String>,
 }
 
 /// The result of a transaction that was applied.
@@ -63,9 +66,12 @@ impl Transaction {
         self.post = Some(NewMessage { r#type: kind.into(), body: body.into(), content_type, ..Default::default() });
     }
 
-    /// Returns the revision of the next put minus the revision of the post.
-    pub fn next_offset(&self) -> u64 {
-        self.puts.len() as u64 + 1
+    /// Writes a record that needs its distance from the post, in revisions. The key must be new: a put over an expired
+    /// entry takes two revisions.
+    pub fn put_after_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
+        self.put(key, &record(self.puts_after_post as u64 + 1));
+        self.puts[self.puts_after_post..].rotate_right(1);
+        self.puts_after_post += 1;
     }
 
     pub fn write_count(&self) -> usize {
@@ -124,13 +130,15 @@ mod tests {
         let mut transaction = Transaction::default();
         transaction.delete("gone");
         transaction.put("first", &1);
-        let offset = transaction.next_offset();
-        transaction.put("board/second", &2);
+        transaction.put_after_post("second", |offset| offset);
+        transaction.put_after_post("board/third", |offset| offset);
         transaction.post("kind", Vec::new());
         let (request, changes_board) = transaction.into_request(String::new());
         assert!(matches!(request.writes[0].kind, Some(Write::PostMessage(_))));
-        let at_offset = &request.writes[offset as usize].kind;
-        assert!(matches!(at_offset, Some(Write::PutEntry(put)) if put.name == "state/board/second"));
-        assert_eq!(changes_board, [false, false, true, false]);
+        for offset in [1, 2] {
+            let write = &request.writes[offset].kind;
+            assert!(matches!(write, Some(Write::PutEntry(put)) if put.value == offset.to_string()), "{write:?}");
+        }
+        assert_eq!(changes_board, [false, false, true, false, false]);
     }
 }

@@ -102,11 +102,11 @@ async fn message_given_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<
 async fn after_beyond_the_given_messages_confirms_nothing_unseen(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("beyond", ["alice", "bob"]).await?;
     for text in ["one", "two"] {
-        send(&alice, "bob", text).await?;
-        let answer = bob.call("wait", json!({"after": 1_000_000, "seconds": 0})).await?;
+        let unseen = send(&alice, "bob", text).await?["id"].clone();
+        let answer = bob.call("wait", json!({"after": unseen, "seconds": 0})).await?;
         ensure!(texts(list(&answer["messages"])) == [text], "{answer}");
-        ensure!(answer["after"].as_u64().is_some_and(|after| after < 1_000_000), "{answer}");
     }
+    bob.refused("wait", json!({"after": 1_000_000, "seconds": 0}), "invalid_arguments").await?;
     Ok(())
 }
 

@@ -23,8 +23,8 @@ model   = "some-model"
 
 # The user's second comment.
 [mcp_servers.other]
-command = "other-server" # The user's third comment.
-args = [ "--quiet" ]
+command = "other-server"
+args = [ "--quiet" ] # The user's third comment.
 "#;
 /// Parts of both configurations that must stay, in this order.
 const KEPT: [&str; 5] = ["first comment.", "second comment.", "other-server", "--quiet", "third comment."];

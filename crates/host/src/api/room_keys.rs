@@ -113,9 +113,6 @@ fn create_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) -> Result<
         "" => Role::default(),
         role => role.parse().map_err(|_| Fault::field_invalid("role", "must be user, agent or tool"))?,
     };
-    if scopes.is_empty() {
-        return Err(Fault::field_invalid("scopes", "must hold at least 1 scope"));
-    }
     Rights::from_scopes_in_field("scopes", &scopes)?;
     let ttl_rule = "must be 1 ms to 10 years; leave it out for a key that does not expire";
     Ok(CreateRoomKey {

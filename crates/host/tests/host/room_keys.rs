@@ -138,10 +138,9 @@ async fn each_bad_field_is_refused_by_name() {
         request.invite.get_or_insert_default()
     }
     let (_cluster, ada) = with_keys_scope().await;
-    let rows: [(Change, ErrorReason, &str); 15] = [
+    let rows: [(Change, ErrorReason, &str); 14] = [
         (|request| request.participant.clear(), NameInvalid, "participant"),
         (|request| request.role = "boss".into(), FieldInvalid, "role"),
-        (|request| request.scopes.clear(), FieldInvalid, "scopes"),
         (|request| request.scopes = vec!["project".into()], FieldInvalid, "scopes"),
         (|request| request.scopes = vec!["sync".into(); 65], TooLarge, "scopes"),
         (|request| request.scopes = vec![format!("sync={}", "a".repeat(4 << 10))], TooLarge, "scopes"),

@@ -18,7 +18,8 @@ use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
 use super::number_in_query;
 use crate::caller::Caller;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Result};
+use crate::limits::MAX_EVENT_STREAMS;
 use crate::meshwork::Meshwork;
 use crate::records::BOARD;
 use crate::room::format_time;
@@ -40,14 +41,17 @@ struct Feed {
     stream: EventStream<WatchRoomRequest>,
     checks: Interval,
     last_sent: Instant,
-    _permit: OwnedSemaphorePermit,
+    _permits: [OwnedSemaphorePermit; 2],
 }
 
 pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Result<Response<Body>> {
     let resumed = request.headers.get("last-event-id").and_then(|id| id.to_str().ok()?.parse().ok());
     let after_revision = resumed.or(number_in_query(&request.uri, "after")?).unwrap_or(0);
     let (meshwork, shared) = (caller.open(name).await?, &caller.shared);
-    let _permit = shared.admit_wait()?;
+    let too_many = format!("a meshwork has at most {MAX_EVENT_STREAMS} event streams at one gateway; close one");
+    let feed =
+        meshwork.mirror.feeds.clone().try_acquire_owned().map_err(|_| Error::new(Code::LimitReached, too_many))?;
+    let _permits = [feed, shared.admit_wait()?];
     let topics = vec![Topic::Messages.into(), Topic::State.into()];
     let watch = WatchRoomRequest { name: meshwork.room.path(), after_revision, topics };
     let stream = match shared.client(&shared.token(&caller.project)?)?.watch_room(watch).await {
@@ -58,7 +62,7 @@ pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Re
     };
     let mut checks = interval(CHECK_INTERVAL);
     checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let feed = Box::new(Feed { caller, meshwork, stream, checks, last_sent: Instant::now(), _permit });
+    let feed = Box::new(Feed { caller, meshwork, stream, checks, last_sent: Instant::now(), _permits });
     Ok(web::event_stream(futures::stream::unfold(feed, |mut feed| async {
         let text = Box::pin(feed.next()).await?;
         feed.last_sent = Instant::now();

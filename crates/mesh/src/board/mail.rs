@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use super::Board;
 use crate::error::{Code, Error, Result};
-use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_LIST_BYTES, MAX_MESSAGES};
+use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_LIST_BYTES, MAX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
 use crate::names::random_id;
 use crate::records::{EVERYBODY, Envelope, Inbox, Message, key};
 use crate::transaction::{Transaction, to_json};
@@ -31,6 +31,8 @@ pub(crate) struct Page {
     pub letters: Vec<Letter>,
     /// True if messages were left out.
     pub more: bool,
+    /// True if older unconfirmed messages were left out. Such a page must not be confirmed by its last id.
+    pub skips: bool,
 }
 
 impl Page {
@@ -88,9 +90,15 @@ impl Board {
         self.inboxes.get(agent).map_or(0, |inbox| inbox.value.given)
     }
 
-    /// Returns the oldest messages that the inbox has not confirmed.
+    /// Returns the oldest messages that the inbox has not confirmed. If the window got all of those twice, and they
+    /// leave no space for newer ones, returns the newer ones. Otherwise a model that never confirms would not see them.
     pub fn unconfirmed(&self, agent: &str, inbox: &Inbox) -> Page {
-        Page::of(self.letters_for(agent, inbox.confirmed), WAIT_MESSAGES)
+        let oldest = Page::of(self.letters_for(agent, inbox.confirmed), WAIT_MESSAGES);
+        if !oldest.more || inbox.is_woken_by(&oldest) {
+            return oldest;
+        }
+        let newer = Page::of(self.letters_for(agent, inbox.given_twice), WAIT_MESSAGES);
+        if newer.letters.is_empty() { oldest } else { Page { skips: true, ..newer } }
     }
 
     /// Returns the number of messages that the agent has not been given.
@@ -123,51 +131,67 @@ impl Board {
         self.inboxes.get(agent).map_or(0, |inbox| inbox.value.confirmed)
     }
 
-    fn is_confirmed_by_all(&self, letter: &Letter) -> bool {
-        let lacks = |agent: &str| self.confirmed(agent) < letter.id && self.is_for(letter, agent);
+    /// Returns the two agents that lag most with broadcasts, each with the id up to which it needs none.
+    fn slowest_readers(&self) -> Vec<(u64, &str)> {
+        let agents = self.agents.iter();
+        let mut readers: Vec<_> =
+            agents.map(|(name, agent)| (self.confirmed(name).max(agent.create_revision), name.as_str())).collect();
+        readers.sort_unstable();
+        // Two are enough, because only one of them can be a broadcast's sender.
+        readers.truncate(2);
+        readers
+    }
+
+    fn is_confirmed_by_all(&self, letter: &Letter, slowest_readers: &[(u64, &str)]) -> bool {
         match letter.envelope.to.as_str() {
-            EVERYBODY => !self.agents.keys().any(|agent| lacks(agent)),
-            agent => !(self.agents.contains_key(agent) && lacks(agent)),
+            EVERYBODY => slowest_readers.iter().all(|(id, agent)| *id >= letter.id || *agent == letter.envelope.from),
+            agent => !self.agents.contains_key(agent) || self.confirmed(agent) >= letter.id,
         }
     }
 
-    /// Refuses a message to `to` if that agent or the meshwork holds too many unconfirmed messages.
+    /// Refuses a message to `to` if too many messages await confirmation. No unconfirmed message is ever dropped.
     pub fn check_space_for(&self, to: &str) -> Result<()> {
-        let full = |holder: &str, limit: usize| {
-            let message =
-                format!("{holder} has {limit} messages that were not confirmed; send again once they are read");
+        let full = |holder: &str, limit: usize, remedy: &str| {
+            let message = format!("{holder} has {limit} messages that were not confirmed; {remedy}");
             Err(Error::new(Code::InboxFull, message).with("limit", limit))
         };
-        let waiting = self.letters_for(to, self.confirmed(to)).filter(|letter| letter.envelope.to == to);
-        if self.agents.contains_key(to) && waiting.count() >= MAX_INBOX_MESSAGES {
-            return full(to, MAX_INBOX_MESSAGES);
+        let unconfirmed =
+            |agent| self.letters_for(agent, self.confirmed(agent)).filter(|l| l.envelope.to == to).count();
+        if to == EVERYBODY {
+            let mut slowest = self.slowest_readers().into_iter().map(|(_, agent)| agent);
+            if let Some(agent) = slowest.find(|agent| unconfirmed(agent) >= MAX_UNCONFIRMED_BROADCASTS) {
+                return full(agent, MAX_UNCONFIRMED_BROADCASTS, "send to the other agents by name");
+            }
+        } else if self.agents.contains_key(to) && unconfirmed(to) >= MAX_INBOX_MESSAGES {
+            return full(to, MAX_INBOX_MESSAGES, "send again once they are read");
         }
         if self.letters.len() >= MAX_MESSAGES && self.forgettable().is_empty() {
-            return full("the meshwork", MAX_MESSAGES);
+            return full("the meshwork", MAX_MESSAGES, "send again once they are read");
         }
         Ok(())
     }
 
     /// Returns old messages to delete along with the next new one.
     pub(super) fn forgettable(&self) -> Vec<&Letter> {
-        let old = || self.letters.values().take((self.letters.len() + 1).saturating_sub(KEPT_MESSAGES));
-        let confirmed = old().filter(|letter| self.is_confirmed_by_all(letter));
-        let mut letters: Vec<_> = confirmed.take(DELETIONS_PER_MESSAGE).collect();
-        // Otherwise one agent whose editor never opens would, through broadcasts alone, block the whole meshwork.
-        if letters.is_empty() && self.letters.len() >= MAX_MESSAGES {
-            letters.extend(old().find(|letter| letter.envelope.to == EVERYBODY));
-        }
-        letters
+        let slowest_readers = self.slowest_readers();
+        let old = self.letters.values().take((self.letters.len() + 1).saturating_sub(KEPT_MESSAGES));
+        old.filter(|letter| self.is_confirmed_by_all(letter, &slowest_readers)).take(DELETIONS_PER_MESSAGE).collect()
+    }
+
+    /// Returns the id of the message whose envelope has this name.
+    pub fn letter_id(&self, name: &str) -> Option<u64> {
+        self.letter_ids.get(name).copied()
     }
 
     /// Plans to store a message. `origin` is its id in the linked meshwork that it comes from.
     pub fn store(&self, message: &Message, origin: Option<u64>, transaction: &mut Transaction) {
         let (name, body) = (random_id(), to_json(message));
         let (from, to) = (message.from.clone(), message.to[0].clone());
-        let envelope = Envelope { from, to, bytes: body.len(), offset: transaction.next_offset(), origin };
+        let bytes = body.len();
         transaction.post("mesh.message", body);
-        transaction.put(&key::envelope(&name), &envelope);
+        transaction.put_after_post(&key::envelope(&name), |offset| Envelope { from, to, bytes, offset, origin });
         transaction.put(&key::message(&name), message);
+        transaction.envelope_name = Some(name);
         for letter in self.forgettable() {
             transaction.delete(&key::envelope(&letter.name));
             transaction.delete(&key::message(&letter.name));

@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 
 use super::*;
-use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_MESSAGES};
+use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
 use crate::records::TaskState;
 
 /// A board with a counter for revisions. The JSON in these tests is the stored format, which must stay readable.
@@ -124,12 +124,30 @@ fn full_inbox_refuses_messages_for_that_agent_only() {
 }
 
 #[test]
-fn full_meshwork_gives_up_its_oldest_broadcast_and_no_direct_message() {
-    let mut scene = Scene::with_agents(&["ann", "absent"]);
-    scene.send("ann", "absent", 1);
-    let ids: Vec<_> = (1..MAX_MESSAGES).map(|_| scene.send("ann", "*", 1)).collect();
+fn absent_agent_stops_broadcasts_but_not_messages_by_name() {
+    let mut scene = Scene::with_agents(&["ann", "bob", "absent"]);
+    let ids: Vec<_> = (0..MAX_UNCONFIRMED_BROADCASTS).map(|_| scene.send("ann", "*", 1)).collect();
+    scene.confirm("bob", scene.revision);
+    assert!(scene.board.check_space_for("*").unwrap_err().message.starts_with("absent has 5000 messages"));
+    assert!(scene.board.check_space_for("bob").is_ok() && scene.forgettable().is_empty());
+    scene.confirm("absent", ids[0]);
     assert!(scene.board.check_space_for("*").is_ok());
     assert_eq!(scene.forgettable(), [ids[0]]);
+}
+
+#[test]
+fn window_that_never_confirms_still_gets_new_messages() {
+    let mut scene = Scene::with_agents(&["ann", "bob"]);
+    let [first, second] = [30 << 10; 2].map(|bytes| scene.send("ann", "bob", bytes));
+    let mut inbox = scene.board.inbox("bob", "w");
+    let pages = [(); 5].map(|()| {
+        let page = scene.board.unconfirmed("bob", &inbox);
+        let seen = (page.last_id().unwrap(), page.skips, inbox.is_woken_by(&page));
+        inbox.give(seen.0);
+        seen
+    });
+    let (old, new) = ((first, false, true), (second, true, true));
+    assert_eq!(pages, [old, old, new, new, (first, false, false)]);
 }
 
 #[test]

@@ -3,13 +3,12 @@
 use futures::FutureExt;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
-use tracing::Instrument;
 
 use super::events::{Progress, RunningCall};
 use super::message::{self, Fault, Invocation, Message};
 use super::version::{self, Protocol, VERSIONS};
 use crate::catalog;
-use crate::error::{Code, Error};
+use crate::error::Error;
 use crate::session::{CallIds, Session};
 
 /// Time for which a client may cache the list of tools. The list changes only with an upgrade of the gateway.
@@ -86,15 +85,7 @@ fn call_tool(session: &Session, context: Context, id: Value, mut request: Invoca
     let ids = CallIds { request: id.to_string(), call: context.call_id };
     let call = session.clone().call(tool.short_name(), arguments, ids);
     let respond = move |outcome| response(protocol, id, tool_result(outcome));
-    // Before 2026-07-28 a lost connection does not cancel a call, so a task finishes the call in any case.
-    // A wait needs no task: its answer could not be delivered any more, and the next wait repeats the messages.
-    let response = if protocol == Protocol::Handshake && !is_wait {
-        let interrupted = |_| Err(Error::new(Code::Unavailable, "the call was interrupted; try again"));
-        tokio::spawn(call.in_current_span()).map(move |joined| respond(joined.unwrap_or_else(interrupted))).boxed()
-    } else {
-        call.map(respond).boxed()
-    };
-    Answer::Running(RunningCall { response, progress })
+    Answer::Running(RunningCall { response: call.map(respond).boxed(), progress })
 }
 
 /// Builds the result of `tools/call`.

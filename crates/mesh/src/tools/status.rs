@@ -14,6 +14,7 @@ use crate::meshwork::Meshwork;
 use crate::names::shorten;
 use crate::records::key;
 use crate::room::format_time;
+use crate::transaction::Transaction;
 
 /// Time after its last call for which an agent counts as working.
 const WORKING_FOR: Duration = Duration::from_secs(10 * 60);
@@ -37,15 +38,14 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     })
 }
 
-pub(super) async fn take_over(actor: &Actor) -> Result<Answer> {
+pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<Answer> {
     let window = actor.window.as_ref().ok_or_else(|| Error::new(Code::NoSlot, "only a window can take over"))?;
-    let taken = actor.meshwork.change_board(|board, transaction| {
+    actor.meshwork.read(|board| {
         actor.require_membership(board, transaction)?;
         grant_lease(&actor.caller.shared, board, &actor.agent, window, transaction);
         transaction.delete(&key::dismissed(&actor.agent));
         Ok(fields(json!({"taken_from": actor.other_lease(board).map(describe)})))
-    });
-    taken.await
+    })
 }
 
 /// Returns the status board. `you` is the agent that asks.

@@ -21,10 +21,7 @@ use crate::records::{Assignment, Message, MessageKind, Task, TaskState, key};
 use crate::room::{format_time, now, revision_of};
 use crate::transaction::{Transaction, to_json};
 pub(crate) use list::list;
-use store::{load_for_update, save, show};
-
-/// Name of the counter of task ids.
-const COUNTER: &str = "tasks";
+use store::{COUNTER, load_for_update, save, show};
 
 pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
@@ -59,7 +56,8 @@ pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut 
                 Message { kind: MessageKind::Task, from, to, text, reply_to: None, task: Some(task.id.clone()) };
             board.store(&message, None, transaction);
         }
-        save(&task, transaction);
+        save(board, &task, transaction);
+        store::forget_oldest(board, number, transaction);
         Ok(fields(json!({"task": show(board, &task, TaskState::Open), "duplicate": false})))
     })
 }
@@ -105,7 +103,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         task.assignment.holder = Some(agent.clone());
         task.assignment.claim = Some(claim);
         task.assignment.attempt += 1;
-        save(&task, transaction);
+        save(board, &task, transaction);
         let mut shown = shown(&task);
         shown.insert("until".into(), json!(format_time((std::time::SystemTime::now() + ttl).into())));
         Ok(fields(json!({"task": shown})))
@@ -141,7 +139,7 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
         task.progress = if next == TaskState::Done { Some(100) } else { progress.or(task.progress) };
         task.assignment.state = next;
         task.assignment.claim.take_if(|_| next != TaskState::Claimed);
-        save(&task, transaction);
+        meshwork.read(|board| save(board, &task, transaction));
         shown = Some(show(&task, next));
     }
     transaction.put(&key::report(agent), &report);

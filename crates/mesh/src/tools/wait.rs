@@ -29,7 +29,7 @@ enum Woken {
     ToAnswer,
     /// A newer wait has begun, or the client cancelled this one.
     Superseded,
-    /// The gateway stops, or the window's lease has ended. The client should call again.
+    /// The gateway stops, the window's lease has ended, or the key could not be checked. The client should call again.
     Interrupted,
 }
 
@@ -137,17 +137,16 @@ impl Waiting {
         let Some((page, given, confirmed, is_woken)) = planned else { return Ok((transaction, None)) };
         let answer = json!({
             "messages": messages::load(meshwork, &page, given).await?,
-            "after": page.last_id().unwrap_or(confirmed),
+            "after": page.last_id().filter(|_| !page.skips).unwrap_or(confirmed),
             "timed_out": !is_woken,
-            "more": page.more.then_some(true),
+            "more": (page.more || page.skips).then_some(true),
         });
         Ok((transaction, Some(fields(answer))))
     }
 
     async fn block(&self, deadline: Instant) -> Result<Woken> {
         let Actor { caller, meshwork, seat, .. } = &*self.actor;
-        let mut revocations = caller.shared.credentials.revocations();
-        revocations.mark_unchanged();
+        let mut revocations = caller.revocations.clone();
         let mut time_is_over = pin!(sleep_until(deadline));
         loop {
             let changed = seat.changed.notified();
@@ -160,8 +159,8 @@ impl Waiting {
                 () = caller.shared.closing.cancelled() => return Ok(Woken::Interrupted),
                 Ok(()) = revocations.changed() => match Box::pin(caller.check_key()).await {
                     Err(error) if error.code == Code::Revoked => return Err(error),
-                    // If the check failed, `finish` repeats it before any message is given.
-                    _ => {}
+                    Err(_) => return Ok(Woken::Interrupted),
+                    Ok(()) => {}
                 },
             }
         }

@@ -39,7 +39,8 @@ pub fn everything() -> Rights {
         files: PathRights::All,
         calls: CallRights { call: PathRights::All, serve: true },
         secrets: PathRights::All,
-        keys: true, mesh: true,
+        keys: true,
+        mesh: true,
     }
 }
 

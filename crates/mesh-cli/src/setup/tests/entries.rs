@@ -118,7 +118,7 @@ fn only_the_agents_own_workspace_gets_instructions() {
         assert!(!home.project.join(name).exists());
     }
     let workspace = Workspace::read(&own.folder).unwrap().unwrap();
-    assert_eq!((workspace.slot.to_string().as_str(), workspace.address.as_str()), ("shop/tester", ADDRESS));
+    assert_eq!(workspace.slot.to_string(), "shop/tester");
     assert_eq!(workspace.editor.as_deref(), Some("codex"));
 }
 

@@ -1,19 +1,22 @@
 //! Reads, writes and shows the records of one task.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde_json::json;
 
 use crate::board::Board;
 use crate::error::{Code, Error, Result};
+use crate::limits::KEPT_TASKS;
 use crate::meshwork::Meshwork;
 use crate::records::{Task, TaskState, key};
 use crate::room::{Stored, format_time, revision_of};
 use crate::tools::{Answer, fields};
 use crate::transaction::Transaction;
 
-/// Time for which a closed task is kept. Its reports stay in the room's log.
-const CLOSED_TASK_TTL: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// Name of the counter of task ids.
+pub(super) const COUNTER: &str = "tasks";
+/// Time for which a task is kept if it is already too old when it closes. Lets a repeated `done` find it.
+const OLD_TASK_TTL: Duration = Duration::from_secs(10 * 60);
 /// Maximum number of failed tasks that one call takes off the board.
 const CLOSINGS_PER_CALL: usize = 20;
 
@@ -47,18 +50,33 @@ pub(super) async fn load_for_update(
 }
 
 /// Plans to write a task. A closed task moves from the board to the list of closed tasks.
-pub(super) fn save(task: &Task, transaction: &mut Transaction) {
+pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     let Task { id, assignment, .. } = task;
     if matches!(assignment.state, TaskState::Open | TaskState::Claimed) {
         transaction.put(&key::task(id), task);
         transaction.put(&key::assignment(id), assignment);
         return;
     }
-    // Listings only ascend, so the time is inverted to put the newest task first.
-    let inverted = u64::MAX - SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
-    transaction.put_for(&key::task(id), task, CLOSED_TASK_TTL);
-    transaction.put_for(&format!("{}{inverted}/{id}", closed_prefix(assignment.state)), assignment, CLOSED_TASK_TTL);
+    let number = id.trim_start_matches('t').parse().unwrap_or(0);
+    let ttl = (number + KEPT_TASKS <= board.counter(COUNTER)).then_some(OLD_TASK_TTL);
+    transaction.put_for(&key::task(id), task, ttl);
+    transaction.put_for(&closed_key(assignment.state, number), assignment, ttl);
     transaction.delete(&key::assignment(id));
+}
+
+/// Plans to delete the task that becomes too old when task `number` is added, if that task is closed.
+pub(super) fn forget_oldest(board: &Board, number: u64, transaction: &mut Transaction) {
+    let oldest = number.saturating_sub(KEPT_TASKS);
+    if oldest > 0 && !board.assignments.contains_key(&format!("t{oldest}")) {
+        transaction.delete(&key::task(format!("t{oldest}")));
+        transaction.delete(&closed_key(TaskState::Done, oldest));
+        transaction.delete(&closed_key(TaskState::Failed, oldest));
+    }
+}
+
+/// Listings only ascend, so the number is inverted to put the newest task first.
+fn closed_key(state: TaskState, number: u64) -> String {
+    format!("{}{}/t{number}", closed_prefix(state), u64::MAX - number)
 }
 
 pub(super) fn closed_prefix(state: TaskState) -> String {
@@ -77,7 +95,7 @@ pub(super) async fn close_exhausted(meshwork: &Meshwork) -> Result<()> {
             let (mut task, state) = load_for_update(meshwork, id, &mut transaction).await?;
             if task.assignment.state != state && state == TaskState::Failed {
                 task.assignment.state = state;
-                save(&task, &mut transaction);
+                meshwork.read(|board| save(board, &task, &mut transaction));
             }
             Ok((transaction, ()))
         };
