@@ -90,7 +90,8 @@ class Window:
             if self.last_status != 503:
                 raise RuntimeError(f"{tool} failed with HTTP status {self.last_status}") from error
         else:
-            answer: Json = result.structured_content
+            # Only the text holds both answers and tool errors.
+            answer: Json = json.loads("".join(part.text for part in result.content if part.type == "text"))
             if answer.get("error") != "unavailable":
                 return answer
         journal("unavailable")

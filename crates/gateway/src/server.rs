@@ -2,7 +2,6 @@
 //! protocol.
 
 use std::convert::Infallible;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -75,12 +74,12 @@ where
         });
         let served =
             builder.serve_connection_with_upgrades(TokioIo::new(connection), TowerToHyperService::new(service));
-        let served = served.into_owned();
+        // Without the box, the task would have room for a copy of the connection in each nested future.
+        let mut served = Box::pin(served.into_owned());
         let closing = closing.clone();
         let max_age = max_age();
         connections.spawn(async move {
             let served = async {
-                let mut served = pin!(served);
                 tokio::select! {
                     served = served.as_mut() => return served,
                     () = closing.cancelled() => {}

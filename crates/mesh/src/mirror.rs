@@ -143,6 +143,11 @@ impl Mirror {
         *self.revision.borrow()
     }
 
+    /// Returns once the board meets the condition.
+    pub async fn wait_until(&self, condition: impl Fn(&Board) -> bool) {
+        let _ = self.revision.subscribe().wait_for(|_| self.read(&condition)).await;
+    }
+
     /// Returns the seat of an agent that exists.
     pub fn seat(&self, agent: &str) -> Arc<Seat> {
         self.seats.lock().entry(agent.to_owned()).or_default().clone()

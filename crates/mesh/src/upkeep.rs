@@ -75,9 +75,8 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
 }
 
 async fn fetch_from_links(room: &Room, mirror: &Arc<Mirror>) {
-    // The links are known only once the board is loaded.
-    let _ = Box::pin(mirror.catch_up(1, room)).await;
     loop {
+        mirror.wait_until(|board| !board.links.is_empty()).await;
         for source in mirror.read(|board| board.links.keys().cloned().collect::<Vec<_>>()) {
             let target = Meshwork { room: room.clone(), mirror: mirror.clone() };
             let _ = Box::pin(links::deliver(&source, &target)).await;

@@ -4,7 +4,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use conclave_proto::v1::{GetRoomRequest, ListRoomsRequest, RevokeTokenRequest};
+use conclave_proto::v1::{GetRoomRequest, ListRoomsRequest, RevokeTokenRequest, WatchRoomResponse, watch_room_response};
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::mesh::{Window, account_key};
 use conclave_tests::raw::RawClient;
@@ -49,7 +49,6 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
     for (holder, key) in [("guest", text(&guest["key"])?), ("account", &fixture.key)] {
         for method in [
             "RoomService/GetRoom",
-            "RoomService/WatchRoom",
             "StateService/ListEntries",
             "StateService/ListEntryChanges",
             "StateService/WatchEntries",
@@ -64,6 +63,10 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
             let is_refused = matches!(answer, Err(Code::PermissionDenied | Code::Unauthenticated));
             ensure!(is_refused, "{method} with the key of the {holder}: {answer:?}");
         }
+        // WatchRoom sends the topics that the key allows. Past events would come before the marker `Live`.
+        let first = raw.with_token(key)?.first("RoomService/WatchRoom", vec![request.clone()]).await?;
+        let first = WatchRoomResponse::decode(first.context("the stream is empty")?)?;
+        ensure!(matches!(first.body, Some(watch_room_response::Body::Live(_))), "the {holder} was sent {first:?}");
     }
     Ok(())
 }

@@ -94,7 +94,8 @@ impl Inspector<'_> {
     async fn call(&self, agent: &str, tool: &str, arguments: Value, exit_code: i32) -> Result<Value> {
         let tool = format!("meshcode_{tool}");
         let flags = ["--method", "tools/call", "--tool-name", &tool, "--tool-args-json", &arguments.to_string()];
-        Ok(self.run(agent, &flags, exit_code).await?["structuredContent"].take())
+        let result = self.run(agent, &flags, exit_code).await?;
+        Ok(serde_json::from_str(result["content"][0]["text"].as_str().context("the result has no text")?)?)
     }
 
     /// Runs the inspector once, checks its exit code, and returns the JSON-RPC result that it printed.

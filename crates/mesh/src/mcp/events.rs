@@ -1,12 +1,14 @@
 //! Answers a running call with plain JSON if it is quick, and otherwise with server-sent events.
 
 use std::pin::Pin;
+use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use futures::{FutureExt, Stream};
+use futures::stream::FuturesUnordered;
+use futures::{Stream, StreamExt};
 use http::{Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -17,6 +19,8 @@ use crate::web::{self, Body};
 const JSON_PATIENCE: Duration = Duration::from_millis(750);
 /// Time between two signs of life, which keep proxies and editors from ending a silent call.
 const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
+/// Signs of life are sent at multiples of this time. Waking a thread for each one alone would cost more than sending it.
+const SLOT: Duration = Duration::from_millis(250);
 /// A comment in an event stream, which clients ignore.
 const COMMENT: &str = ": waiting\n\n";
 
@@ -42,20 +46,30 @@ impl RunningCall {
         {
             return web::json(StatusCode::OK, &response);
         }
-        let mut ticks = tokio::time::interval(KEEP_ALIVE_PERIOD);
-        // A burst of missed ticks would report the same progress twice, but progress must rise.
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        web::event_stream(Events { call: Some(self), arrival, ticks, is_first_tick: true })
+        let mut ticks = tokio::time::interval_at(next_slot(arrival + KEEP_ALIVE_PERIOD), KEEP_ALIVE_PERIOD);
+        // Unlike `Delay`, this keeps a late tick's successors in their slots.
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let response = Some(FuturesUnordered::from_iter([self.response]));
+        web::event_stream(Events { response, progress: self.progress, arrival, ticks, lowest_progress: None })
     }
+}
+
+/// Rounds a time up to the start of a slot.
+fn next_slot(time: Instant) -> Instant {
+    static FIRST_SLOT: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let into_slot = time.saturating_duration_since(*FIRST_SLOT).as_nanos() % SLOT.as_nanos();
+    time + (SLOT - Duration::from_nanos(into_slot as u64))
 }
 
 /// Stream of signs of life that ends with the call's response.
 struct Events {
-    /// The call, until its response is sent.
-    call: Option<RunningCall>,
+    /// The call's response, until it is sent. `FuturesUnordered` polls the call only if the call itself was woken.
+    response: Option<FuturesUnordered<BoxFuture<'static, Value>>>,
+    progress: Option<Progress>,
     arrival: Instant,
     ticks: Interval,
-    is_first_tick: bool,
+    /// The lowest value that the next notification may report, since progress must rise. `None` before the first event.
+    lowest_progress: Option<u64>,
 }
 
 impl Stream for Events {
@@ -63,18 +77,21 @@ impl Stream for Events {
 
     fn poll_next(self: Pin<&mut Self>, ctx: &mut Context<'_>) -> Poll<Option<Bytes>> {
         let events = self.get_mut();
-        let Some(call) = &mut events.call else { return Poll::Ready(None) };
-        if let Poll::Ready(response) = call.response.poll_unpin(ctx) {
-            events.call = None;
-            return Poll::Ready(Some(event(&response).into()));
+        let Some(response) = &mut events.response else { return Poll::Ready(None) };
+        if let Poll::Ready(response) = response.poll_next_unpin(ctx) {
+            events.response = None;
+            return Poll::Ready(response.map(|response| event(&response).into()));
         }
-        ready!(events.ticks.poll_tick(ctx));
-        let is_first_tick = std::mem::take(&mut events.is_first_tick);
-        let Some(progress) = call.progress.as_ref().filter(|progress| progress.reports_at_once || !is_first_tick)
-        else {
+        let is_first = events.lowest_progress.is_none();
+        if !is_first {
+            ready!(events.ticks.poll_tick(ctx));
+        }
+        let seconds = events.arrival.elapsed().as_secs().max(events.lowest_progress.unwrap_or(0));
+        events.lowest_progress = Some(seconds + 1);
+        let Some(progress) = events.progress.as_ref().filter(|progress| progress.reports_at_once || !is_first) else {
             return Poll::Ready(Some(Bytes::from_static(COMMENT.as_bytes())));
         };
-        let params = json!({"progressToken": progress.token, "progress": events.arrival.elapsed().as_secs()});
+        let params = json!({"progressToken": progress.token, "progress": seconds});
         let notification = json!({"jsonrpc": "2.0", "method": "notifications/progress", "params": params});
         Poll::Ready(Some(format!("{COMMENT}{}", event(&notification)).into()))
     }
@@ -89,6 +106,7 @@ fn event(message: &Value) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use futures::FutureExt;
     use http_body_util::BodyExt;
 
     use super::*;
