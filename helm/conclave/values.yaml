@@ -255,7 +255,7 @@ monitoring:
     interval: 30s
     # Labels by which your Prometheus selects its monitors, such as `release: prometheus`.
     labels: {}
-  # Alerting rules on the metrics that the podMonitor scrapes.
+  # Alerting rules on the metrics that the podMonitor scrapes. docs/alerts.md explains each alert.
   prometheusRule:
     enabled: false
     labels: {}

@@ -771,37 +771,149 @@ metadata:
     example.org/owner: platform
 spec:
   groups:
-    - name: conclave
-      rules:
-        - alert: ConclaveShardWithoutLeader
-          expr: count(count by (shard) (conclave_replica_leading{job="rooms/conclave-rooms"})) > sum(conclave_replica_leading{job="rooms/conclave-rooms"})
-          for: 1m
-          labels: {severity: critical}
-          annotations:
-            summary: Rooms cannot be written to, because most hosts of their shard are away.
-        - alert: ConclaveReplicaStopped
-          expr: conclave_replica_stopped{job="rooms/conclave-rooms"} > 0
-          for: 1m
-          labels: {severity: critical}
-          annotations:
-            summary: A replica broke. Its peers serve; conclave status names the reason.
-        - alert: ConclaveHostMissing
-          expr: (count(conclave_replicas{job="rooms/conclave-rooms"}) or vector(0)) < 5
-          for: 5m
-          labels: {severity: warning}
-          annotations:
-            summary: A host is away or cannot be scraped. The loss of another one may stop rooms.
-        - alert: ConclaveStoreReplaced
-          expr: changes(conclave_store_number{job="rooms/conclave-rooms"}[1h]) > 0
-          labels: {severity: warning}
-          annotations:
-            summary: A host lost its store and was rebuilt from the others. If it happens again, replace its disk.
-        - alert: ConclaveWritesSlowed
-          expr: conclave_store_pressure{job="rooms/conclave-rooms"} > 0
-          for: 15m
-          labels: {severity: warning}
-          annotations:
-            summary: Clients send more than the disk of a host takes, so their writes wait.
+  - name: conclave
+    rules:
+    - expr: label_replace(vector(5), "job", "rooms/conclave-rooms", "", "")
+      record: job:conclave_hosts:expected
+    - expr: count by (job) (group by (job, shard) (conclave_replica_leading{job="rooms/conclave-rooms"}))
+      record: job:conclave_shards:count
+    - alert: ConclaveClusterDown
+      annotations:
+        runbook: docs/alerts.md#conclaveclusterdown
+        summary: No host of the cluster can be scraped.
+      expr: job:conclave_hosts:expected{job="rooms/conclave-rooms"} unless on (job)
+        conclave_replicas{job="rooms/conclave-rooms"}
+      for: 2m
+      labels:
+        severity: critical
+    - alert: ConclaveShardWithoutLeader
+      annotations:
+        runbook: docs/alerts.md#conclaveshardwithoutleader
+        summary: Rooms cannot be written to, because most hosts of their shard are away.
+      expr: |-
+        max_over_time(job:conclave_shards:count{job="rooms/conclave-rooms"}[6h])
+        unless on (job) (
+          count by (job) (group by (job, shard) (
+            conclave_replica_leading{job="rooms/conclave-rooms"} == 1
+            or max_over_time(conclave_replica_leading{job="rooms/conclave-rooms"}[1m]) == 1
+          )) >= max_over_time(job:conclave_shards:count{job="rooms/conclave-rooms"}[6h])
+        )
+      for: 30s
+      labels:
+        severity: critical
+    - alert: ConclaveReplicaStopped
+      annotations:
+        runbook: docs/alerts.md#conclavereplicastopped
+        summary: A replica broke. Its peers serve; conclave status names the reason.
+      expr: conclave_replica_stopped{job="rooms/conclave-rooms"} > 0
+      for: 1m
+      labels:
+        severity: critical
+    - alert: ConclaveCallsFailing
+      annotations:
+        runbook: docs/alerts.md#conclavecallsfailing
+        summary: More than 5% of the calls at a gateway fail through no fault of the
+          clients.
+      expr: |-
+        sum by (job, instance) (rate(conclave_call_duration_seconds_count{job="rooms/conclave-rooms", code=~"UNAVAILABLE|INTERNAL|UNKNOWN|DATA_LOSS"}[2m]))
+        / sum by (job, instance) (rate(conclave_call_duration_seconds_count{job="rooms/conclave-rooms"}[2m])) > 0.05
+      for: 5m
+      labels:
+        severity: critical
+    - alert: ConclaveWritesRefused
+      annotations:
+        runbook: docs/alerts.md#conclavewritesrefused
+        summary: A host refuses writes, because its disk cannot keep up.
+      expr: rate(conclave_writes_refused_total{job="rooms/conclave-rooms"}[2m]) > 0
+      for: 5m
+      labels:
+        severity: critical
+    - alert: ConclaveHostMissing
+      annotations:
+        runbook: docs/alerts.md#conclavehostmissing
+        summary: A host is away or cannot be scraped. The loss of another one may stop
+          rooms.
+      expr: |-
+        job:conclave_hosts:expected{job="rooms/conclave-rooms"}
+        unless on (job) (
+          count by (job) (group by (job, instance) (last_over_time(conclave_replicas{job="rooms/conclave-rooms"}[3m])))
+          >= on (job) job:conclave_hosts:expected{job="rooms/conclave-rooms"}
+        )
+      for: 2m
+      labels:
+        severity: warning
+    - alert: ConclaveShardLacksReplica
+      annotations:
+        runbook: docs/alerts.md#conclaveshardlacksreplica
+        summary: Shards have had fewer running replicas than voters for half an hour.
+      expr: |-
+        count by (job) (
+          sum by (job, shard) (1 - conclave_replica_stopped{job="rooms/conclave-rooms"})
+          < max by (job, shard) (conclave_replica_voters{job="rooms/conclave-rooms"})
+        )
+      for: 30m
+      labels:
+        severity: warning
+    - alert: ConclaveGatewayMissing
+      annotations:
+        runbook: docs/alerts.md#conclavegatewaymissing
+        summary: A gateway is away or cannot be scraped.
+      expr: up{job="rooms/conclave-rooms"} == 0 and on (job, instance) last_over_time(conclave_sessions{job="rooms/conclave-rooms"}[1d])
+      for: 5m
+      labels:
+        severity: warning
+    - alert: ConclaveProcessRestarting
+      annotations:
+        runbook: docs/alerts.md#conclaveprocessrestarting
+        summary: A host or gateway has restarted more than three times in half an hour.
+      expr: changes(process_start_time_seconds{job="rooms/conclave-rooms"}[30m]) > 3
+      labels:
+        severity: warning
+    - alert: ConclaveElectionsFrequent
+      annotations:
+        runbook: docs/alerts.md#conclaveelectionsfrequent
+        summary: Shards elect new leaders again and again, and writes pause each time.
+      expr: max by (job) (changes(conclave_replica_term{job="rooms/conclave-rooms"}[10m]))
+        > 4
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ConclaveStoreReplaced
+      annotations:
+        runbook: docs/alerts.md#conclavestorereplaced
+        summary: A host lost its store and was rebuilt from the others. If it happens
+          again, replace its disk.
+      expr: changes(conclave_store_number{job="rooms/conclave-rooms"}[1h]) > 0
+      labels:
+        severity: warning
+    - alert: ConclaveWritesSlowed
+      annotations:
+        runbook: docs/alerts.md#conclavewritesslowed
+        summary: Clients send more than the disk of a host takes, so their writes wait.
+      expr: conclave_store_pressure{job="rooms/conclave-rooms"} > 0
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ConclaveDiskSlow
+      annotations:
+        runbook: docs/alerts.md#conclavediskslow
+        summary: The disk of a host needs more than 100 ms for a sync on average.
+      expr: |-
+        rate(conclave_log_sync_duration_seconds_sum{job="rooms/conclave-rooms"}[5m])
+        / rate(conclave_log_sync_duration_seconds_count{job="rooms/conclave-rooms"}[5m]) > 0.1
+      for: 15m
+      labels:
+        severity: warning
+    - alert: ConclaveFileDescriptorsLow
+      annotations:
+        runbook: docs/alerts.md#conclavefiledescriptorslow
+        summary: A host or gateway uses more than 80% of the files and connections that
+          it may open.
+      expr: process_open_fds{job="rooms/conclave-rooms"} / process_max_fds{job="rooms/conclave-rooms"}
+        > 0.8
+      for: 10m
+      labels:
+        severity: warning
 ---
 # Source: conclave/templates/tests/rooms.yaml
 apiVersion: v1

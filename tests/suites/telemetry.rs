@@ -1,21 +1,28 @@
-//! Tests a running cluster's telemetry with a trace collector and with Prometheus.
+//! Tests a running cluster's telemetry with a trace collector and with Prometheus, and tests the alerts.
+
+#[path = "telemetry/drawing.rs"]
+mod drawing;
+#[path = "telemetry/faults.rs"]
+mod faults;
+#[path = "telemetry/prometheus.rs"]
+mod prometheus;
+#[path = "telemetry/rules.rs"]
+mod rules;
 
 use std::collections::BTreeMap;
 use std::io::Write;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use conclave_client::Client;
 use conclave_proto::v1::queue_service_client::QueueServiceClient;
 use conclave_proto::v1::{
     AckDeliveriesRequest, GetQueueRequest, NackDeliveriesRequest, NewItem, ReceiveItemsRequest, SendItemsRequest,
 };
 use conclave_tests::claims::within;
-use conclave_tests::cluster::{Cluster, free_address};
-use conclave_tests::node::report_skipped;
-use conclave_tests::process::{Launch, Process};
+use conclave_tests::cluster::Cluster;
 use conclave_workload::patience::eventually;
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{TraceService, TraceServiceServer};
 use opentelemetry_proto::tonic::collector::trace::v1::{ExportTraceServiceRequest, ExportTraceServiceResponse};
@@ -27,11 +34,19 @@ use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::Endpoint;
 use tonic::{Request, Response, Status};
 
+use crate::prometheus::Prometheus;
+
 const QUEUE: &str = "rooms/lab/queues/jobs";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
 /// Prometheus job name of the cluster.
 const JOB: &str = "conclave";
+
+/// Returns the workspace root of the checkout in which the test runs.
+fn root() -> PathBuf {
+    let compiled = || PathBuf::from(env!("CARGO_MANIFEST_DIR"));
+    std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(compiled, PathBuf::from).join("..")
+}
 
 /// A span as the collector received it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -186,7 +201,7 @@ async fn work(client: &Client) -> Result<()> {
 
 /// The queries of the dashboards, each with the title of its panel.
 fn queries() -> Result<Vec<(String, String)>> {
-    let folder = Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../deploy/dashboards");
+    let folder = root().join("deploy/dashboards");
     let mut queries = Vec::new();
     for file in std::fs::read_dir(folder)? {
         let dashboard: Value = serde_json::from_slice(&std::fs::read(file?.path())?)?;
@@ -201,18 +216,9 @@ fn queries() -> Result<Vec<(String, String)>> {
     Ok(queries)
 }
 
-/// Returns the number of series that a query yields.
-async fn series(prometheus: &str, query: &str) -> Result<usize> {
-    let encoded: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
-    let answer: Value = serde_json::from_str(&get(prometheus, &format!("/api/v1/query?query={encoded}")).await?)?;
-    Ok(answer["data"]["result"].as_array().context("a result")?.len())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()> {
-    let test = "metrics_pass_promtool_and_every_dashboard_panel_has_data";
-    if Command::new("promtool").arg("--version").output().is_err() {
-        report_skipped(test, &anyhow!("there is no promtool (Debian: prometheus)"));
+    if !prometheus::is_installed("metrics_pass_promtool_and_every_dashboard_panel_has_data") {
         return Ok(());
     }
     within(async {
@@ -225,27 +231,13 @@ async fn metrics_pass_promtool_and_every_dashboard_panel_has_data() -> Result<()
             let found = faults(&get(target, "/metrics").await?)?;
             ensure!(found.is_empty(), "promtool says of {target}: {found}");
         }
-        let configuration = format!(
-            "global: {{scrape_interval: 1s}}\nscrape_configs: [{{job_name: {JOB}, static_configs: [{{targets: {targets:?}}}]}}]\n"
-        );
-        let file = cluster.folder().join("prometheus.yml");
-        std::fs::write(&file, configuration)?;
-        let address = free_address()?;
-        let command = vec![
-            "prometheus".to_owned(),
-            format!("--config.file={}", file.display()),
-            format!("--storage.tsdb.path={}", cluster.folder().join("prometheus").display()),
-            format!("--web.listen-address={address}"),
-        ];
-        let launch = Launch { command, environment: Vec::new() };
-        let mut prometheus = Process::new("prometheus".to_owned(), launch, cluster.folder().join("prometheus.log"));
-        prometheus.start()?;
+        let prometheus = Prometheus::start(cluster.folder(), &targets, &[])?;
         let queries = queries()?;
         eventually("data for every panel", || async {
             // Generate load on every retry: the dashboard panels show rates, which need counters that keep rising.
             work(&client).await?;
             for (title, query) in &queries {
-                if series(&address, query).await? == 0 {
+                if prometheus.series(query).await?.is_empty() {
                     bail!("{title} has no data: {query}");
                 }
             }

@@ -17,6 +17,7 @@ mod leash;
 mod links;
 mod long_run;
 mod mutations;
+mod pack_kubernetes;
 mod pack_mesh;
 mod pack_release;
 mod packages;
@@ -75,6 +76,9 @@ cargo xtask <task>
   package               build, then make a release archive, a Debian package and the archive of `conclave-mesh`
   package-mesh [--target TRIPLE]
                         build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
+  package-kubernetes [--chart-only]
+                        make the packaged chart and the archive of the image; needs Helm and Docker
+  dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus
   page                  rebuild the web page that `dev` serves; needs Node
   released              build version 0.1.0 once, for the upgrade tests
   setup                 install the tools for building, checking and testing; other tasks install what they need
@@ -124,6 +128,8 @@ fn run() -> Result<ExitCode> {
         },
         "package" => pack_release::run(&prepared(Purpose::Build)?),
         "package-mesh" => pack_mesh::run(&prepared(Purpose::Trial)?, &rest),
+        "package-kubernetes" => pack_kubernetes::run(&Cargo::find()?, &rest),
+        "dashboards" => draw_dashboards(&prepared(Purpose::Faults)?),
         "page" => page::run(&Cargo::find()?),
         "released" => released::run(&prepared(Purpose::Build)?),
         "setup" => install_programs(&prepared(Purpose::Faults)?),
@@ -179,6 +185,13 @@ fn bench(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let generator = cargo.build_binary("conclave-bench")?;
     let mut command = Command::new(generator);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).current_dir(cargo.root());
+    replace_process(command)
+}
+
+fn draw_dashboards(cargo: &Cargo) -> Result<ExitCode> {
+    let mut command = Command::new("python3");
+    command.args(["-B", "tests/dashboards/main.py"]).arg(cargo.build_conclave_binary()?);
+    command.envs([ONE_WORKER]).current_dir(cargo.root());
     replace_process(command)
 }
 

@@ -1,6 +1,6 @@
 {{- $name := include "conclave.name" . }}
 {{- $monitoring := .Values.monitoring | default dict }}
-{{- $job := printf "job=\"%s/%s\"" .Release.Namespace $name }}
+{{- $job := printf "%s/%s" .Release.Namespace $name }}
 {{- with $monitoring.podMonitor }}
 {{- if .enabled }}
 {{- $tls := include "conclave.tls" $ | fromJson }}
@@ -37,38 +37,14 @@ kind: PrometheusRule
 metadata:
   {{- include "conclave.metadata" (dict "root" $ "name" $name "labels" .labels) | nindent 2 }}
 spec:
-  groups:
-    - name: conclave
-      rules:
-        - alert: ConclaveShardWithoutLeader
-          expr: count(count by (shard) (conclave_replica_leading{ {{- $job -}} })) > sum(conclave_replica_leading{ {{- $job -}} })
-          for: 1m
-          labels: {severity: critical}
-          annotations:
-            summary: Rooms cannot be written to, because most hosts of their shard are away.
-        - alert: ConclaveReplicaStopped
-          expr: conclave_replica_stopped{ {{- $job -}} } > 0
-          for: 1m
-          labels: {severity: critical}
-          annotations:
-            summary: A replica broke. Its peers serve; conclave status names the reason.
-        - alert: ConclaveHostMissing
-          expr: (count(conclave_replicas{ {{- $job -}} }) or vector(0)) < {{ $.Values.hosts.count }}
-          for: 5m
-          labels: {severity: warning}
-          annotations:
-            summary: A host is away or cannot be scraped. The loss of another one may stop rooms.
-        - alert: ConclaveStoreReplaced
-          expr: changes(conclave_store_number{ {{- $job -}} }[1h]) > 0
-          labels: {severity: warning}
-          annotations:
-            summary: A host lost its store and was rebuilt from the others. If it happens again, replace its disk.
-        - alert: ConclaveWritesSlowed
-          expr: conclave_store_pressure{ {{- $job -}} } > 0
-          for: 15m
-          labels: {severity: warning}
-          annotations:
-            summary: Clients send more than the disk of a host takes, so their writes wait.
+  {{- /* The rules watch only this release. They get its number of hosts, because a pod that is gone is no target. */}}
+  {{- $alerts := $.Files.Get "alerts/rules.yaml" | replace "job=~\"conclave.*\"" (printf "job=%q" $job) | fromYaml }}
+  {{- range (first $alerts.groups).rules }}
+  {{- if eq (.record | default "") "job:conclave_hosts:expected" }}
+  {{- $_ := set . "expr" (printf "label_replace(vector(%d), \"job\", %q, \"\", \"\")" (int $.Values.hosts.count) $job) }}
+  {{- end }}
+  {{- end }}
+  {{- toYaml $alerts | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- with $monitoring.dashboards }}

@@ -2,30 +2,66 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
+use conclave_tests::claims::says;
+use conclave_tests::node::report_skipped;
 use serde_json::Value;
 
-use crate::kit::{golden, kit, root};
+use crate::kit::{Kit, chart, kit, output, root};
 use crate::manifest::manifests_of_kind;
 
+/// A case for promtool in which no pod of the release exists, while another cluster is healthy.
+const NO_PODS: &str = r#"
+rule_files: [rules.json]
+tests:
+  - interval: 1m
+    input_series: [{series: 'conclave_replicas{job="other/conclave", instance="a"}', values: 4x10}]
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="ConclaveClusterDown", job="rooms/conclave"}', value: 1}
+          - {labels: '{alertname="ConclaveHostMissing", job="rooms/conclave"}', value: 1}
+      - expr: sum(job:conclave_hosts:expected)
+        exp_samples: [{labels: '{}', value: 5}]
+"#;
+
+/// Returns the rule file that the chart installs for five hosts.
+fn installed_rules(kit: &Kit) -> Result<Value> {
+    let manifests = kit.manifests(&["--set", "monitoring.prometheusRule.enabled=true,hosts.count=5"])?;
+    Ok(manifests_of_kind(&manifests, "PrometheusRule").first().context("no rules")?["spec"].clone())
+}
+
 #[test]
-fn alerts_query_only_documented_metrics() -> Result<()> {
-    let Some(kit) = kit("alerts_query_only_documented_metrics") else { return Ok(()) };
-    let reference = fs::read_to_string(root().join("docs/telemetry.md"))?;
-    let manifests = kit.read(&golden("everything"))?;
-    let rules = manifests_of_kind(&manifests, "PrometheusRule");
-    let rules = rules.first().context("no rules")?["spec"]["groups"][0]["rules"].as_array().context("a list")?;
-    for rule in rules {
-        let query = rule["expr"].as_str().context("a query")?;
-        let words = query.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
-        let metrics: Vec<_> = words.filter(|word| word.starts_with("conclave_")).collect();
-        ensure!(!metrics.is_empty(), "{query} asks for nothing");
-        for metric in metrics {
-            ensure!(reference.contains(&format!("| `{metric}` |")), "{} asks for {metric}", rule["alert"]);
-        }
-    }
+fn chart_alerts_equal_those_in_the_deploy_folder_and_watch_only_the_release() -> Result<()> {
+    let Some(kit) = kit("chart_alerts_equal_those_in_the_deploy_folder_and_watch_only_the_release") else {
+        return Ok(());
+    };
+    let source = fs::read_to_string(root().join("deploy/alerts/rules.yaml"))?;
+    let copy = fs::read_to_string(chart().join("alerts/rules.yaml"))?;
+    ensure!(copy == source, "copy deploy/alerts/rules.yaml to helm/conclave/alerts");
+    let expected = kit.parse(&source.replace(r#"job=~"conclave.*""#, r#"job="rooms/conclave""#))?;
+    let mut expected = expected.into_iter().next().context("no rules")?;
+    expected["groups"][0]["rules"][0]["expr"] = r#"label_replace(vector(5), "job", "rooms/conclave", "", "")"#.into();
+    let installed = installed_rules(kit)?;
+    ensure!(installed == expected, "the chart installs {installed:#}");
     Ok(())
+}
+
+#[test]
+fn chart_alerts_fire_when_no_pod_exists() -> Result<()> {
+    let test = "chart_alerts_fire_when_no_pod_exists";
+    let Some(kit) = kit(test) else { return Ok(()) };
+    if Command::new("promtool").arg("--version").output().is_err() {
+        report_skipped(test, &anyhow!("there is no promtool (Debian: prometheus)"));
+        return Ok(());
+    }
+    let folder = tempfile::tempdir()?;
+    fs::write(folder.path().join("rules.json"), installed_rules(kit)?.to_string())?;
+    fs::write(folder.path().join("cases.yaml"), NO_PODS)?;
+    says(&output(Command::new("promtool").args(["test", "rules", "cases.yaml"]).current_dir(&folder))?, &["SUCCESS"])
 }
 
 #[test]

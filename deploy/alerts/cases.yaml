@@ -1,0 +1,245 @@
+# Cases for `promtool test rules cases.yaml`. Every alert needs a case in which it fires and one in which it does not.
+# A series has one value for each minute: `1x9` is ten times 1, `0+60x9` rises by 60 a minute, `stale` ends a series.
+rule_files: [rules.yaml]
+evaluation_interval: 30s
+tests:
+  - name: all hosts are down, beside a healthy cluster and a job of another program
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", instance="a"}', values: 1x4 0x20}
+      - {series: 'conclave_replicas{job="conclave", instance="a"}', values: 1x4 stale}
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="0"}', values: 1x4 stale}
+      - {series: 'up{job="conclave-other", instance="b"}', values: 1x25}
+      - {series: 'conclave_replicas{job="conclave-other", instance="b"}', values: 1x25}
+      - {series: 'conclave_replica_leading{job="conclave-other", instance="b", shard="0"}', values: 1x25}
+      - {series: 'up{job="database", instance="c"}', values: 0x25}
+    alert_rule_test:
+      - {alertname: ConclaveClusterDown, eval_time: 6m, exp_alerts: []}
+      - {alertname: ConclaveClusterDown, eval_time: 7m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave},
+          exp_annotations: &ConclaveClusterDown {
+            summary: "No host of the cluster can be scraped.",
+            runbook: "docs/alerts.md#conclaveclusterdown"}}]}
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 4m, exp_alerts: []}
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 20m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave},
+          exp_annotations: &ConclaveShardWithoutLeader {
+            summary: "Rooms cannot be written to, because most hosts of their shard are away.",
+            runbook: "docs/alerts.md#conclaveshardwithoutleader"}}]}
+      - {alertname: ConclaveHostMissing, eval_time: 20m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: &ConclaveHostMissing {
+            summary: "A host is away or cannot be scraped. The loss of another one may stop rooms.",
+            runbook: "docs/alerts.md#conclavehostmissing"}}]}
+
+  - name: one host is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", instance="a"}', values: 1x45}
+      - {series: 'up{job="conclave", instance="b"}', values: 1x4 0x40}
+      - {series: 'conclave_replicas{job="conclave", instance="a"}', values: 1x45}
+      - {series: 'conclave_replicas{job="conclave", instance="b"}', values: 1x4 stale}
+      - {series: 'conclave_replica_stopped{job="conclave", instance="a", shard="0"}', values: 0x45}
+      - {series: 'conclave_replica_stopped{job="conclave", instance="b", shard="0"}', values: 0x4 stale}
+      - {series: 'conclave_replica_voters{job="conclave", instance="a", shard="0"}', values: 2x45}
+    alert_rule_test:
+      - {alertname: ConclaveHostMissing, eval_time: 8m, exp_alerts: []}
+      - {alertname: ConclaveHostMissing, eval_time: 10m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: *ConclaveHostMissing}]}
+      - {alertname: ConclaveClusterDown, eval_time: 10m, exp_alerts: []}
+      - {alertname: ConclaveGatewayMissing, eval_time: 15m, exp_alerts: []}
+      - {alertname: ConclaveShardLacksReplica, eval_time: 34m, exp_alerts: []}
+      - {alertname: ConclaveShardLacksReplica, eval_time: 35m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: &ConclaveShardLacksReplica {
+            summary: "Shards have had fewer running replicas than voters for half an hour.",
+            runbook: "docs/alerts.md#conclaveshardlacksreplica"}}]}
+
+  - name: a rolling restart keeps one of three hosts away for nine minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", instance="a"}', values: 1 0x2 1x9}
+      - {series: 'up{job="conclave", instance="b"}', values: 1x3 0x2 1x6}
+      - {series: 'up{job="conclave", instance="c"}', values: 1x6 0x2 1x3}
+      - {series: 'conclave_replicas{job="conclave", instance="a"}', values: 1 stale _ _ 1x9}
+      - {series: 'conclave_replicas{job="conclave", instance="b"}', values: 1x3 stale _ _ 1x6}
+      - {series: 'conclave_replicas{job="conclave", instance="c"}', values: 1x6 stale _ _ 1x3}
+      - {series: 'process_start_time_seconds{job="conclave", instance="a"}', values: 1 stale _ _ 200x9}
+    alert_rule_test:
+      - {alertname: ConclaveHostMissing, eval_time: 6m, exp_alerts: []}
+      - {alertname: ConclaveHostMissing, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveClusterDown, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveProcessRestarting, eval_time: 9m, exp_alerts: []}
+
+  - name: a shard has no leader, while two hosts claim to lead another shard
+    interval: 1m
+    input_series:
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="0"}', values: 1x2 0x7}
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="1"}', values: 1x10}
+      - {series: 'conclave_replica_leading{job="conclave", instance="b", shard="1"}', values: 1x10}
+    alert_rule_test:
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 2m, exp_alerts: []}
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 5m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave},
+          exp_annotations: *ConclaveShardWithoutLeader}]}
+
+  - name: all hosts of one shard are gone, and the other shard is served
+    interval: 1m
+    input_series:
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="0"}', values: 1x2 stale}
+      - {series: 'conclave_replica_leading{job="conclave", instance="b", shard="1"}', values: 1x30}
+    alert_rule_test:
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 30m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave},
+          exp_annotations: *ConclaveShardWithoutLeader}]}
+
+  - name: scrapes miss the leader of one shard after the other, because leaderships move
+    interval: 1m
+    input_series:
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="0"}', values: 1 1 0 0 0 0}
+      - {series: 'conclave_replica_leading{job="conclave", instance="b", shard="0"}', values: 0 0 0 1 1 1}
+      - {series: 'conclave_replica_leading{job="conclave", instance="a", shard="1"}', values: 1 1 1 0 0 0}
+      - {series: 'conclave_replica_leading{job="conclave", instance="b", shard="1"}', values: 0 0 0 0 1 1}
+    alert_rule_test:
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 2m30s, exp_alerts: []}
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 3m, exp_alerts: []}
+      - {alertname: ConclaveShardWithoutLeader, eval_time: 4m, exp_alerts: []}
+
+  - name: a replica stops
+    interval: 1m
+    input_series:
+      - {series: 'conclave_replica_stopped{job="conclave", instance="a", shard="0"}', values: 0x4 1x40}
+      - {series: 'conclave_replica_voters{job="conclave", instance="a", shard="0"}', values: 1x45}
+    alert_rule_test:
+      - {alertname: ConclaveReplicaStopped, eval_time: 5m, exp_alerts: []}
+      - {alertname: ConclaveReplicaStopped, eval_time: 6m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave, instance: a, shard: "0"},
+          exp_annotations: &ConclaveReplicaStopped {
+            summary: "A replica broke. Its peers serve; conclave status names the reason.",
+            runbook: "docs/alerts.md#conclavereplicastopped"}}]}
+      - {alertname: ConclaveShardLacksReplica, eval_time: 35m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: *ConclaveShardLacksReplica}]}
+
+  - name: a gateway is down
+    interval: 1m
+    input_series:
+      - {series: 'up{job="conclave", instance="a"}', values: 1x15}
+      - {series: 'conclave_replicas{job="conclave", instance="a"}', values: 1x15}
+      - {series: 'up{job="conclave", instance="g"}', values: 1x4 0x10}
+      - {series: 'conclave_sessions{job="conclave", instance="g"}', values: 0x4 stale}
+    alert_rule_test:
+      - {alertname: ConclaveGatewayMissing, eval_time: 9m, exp_alerts: []}
+      - {alertname: ConclaveGatewayMissing, eval_time: 10m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: g},
+          exp_annotations: &ConclaveGatewayMissing {
+            summary: "A gateway is away or cannot be scraped.",
+            runbook: "docs/alerts.md#conclavegatewaymissing"}}]}
+      - {alertname: ConclaveHostMissing, eval_time: 15m, exp_alerts: []}
+
+  - name: calls fail at one gateway; another has a short burst of failures, and clients that reach limits
+    interval: 1m
+    input_series:
+      - {series: 'conclave_call_duration_seconds_count{job="conclave", instance="g", code="OK"}', values: 0+600x15}
+      - {series: 'conclave_call_duration_seconds_count{job="conclave", instance="g", code="UNAVAILABLE"}', values: 0+60x15}
+      - {series: 'conclave_call_duration_seconds_count{job="conclave", instance="h", code="OK"}', values: 0+600x15}
+      - {series: 'conclave_call_duration_seconds_count{job="conclave", instance="h", code="UNAVAILABLE"}', values: 0x3 5000x11}
+      - {series: 'conclave_call_duration_seconds_count{job="conclave", instance="h", code="RESOURCE_EXHAUSTED"}', values: 0+600x15}
+    alert_rule_test:
+      - {alertname: ConclaveCallsFailing, eval_time: 5m, exp_alerts: []}
+      - {alertname: ConclaveCallsFailing, eval_time: 9m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave, instance: g},
+          exp_annotations: &ConclaveCallsFailing {
+            summary: "More than 5% of the calls at a gateway fail through no fault of the clients.",
+            runbook: "docs/alerts.md#conclavecallsfailing"}}]}
+
+  - name: one host stays overloaded, and another recovers
+    interval: 1m
+    input_series:
+      - {series: 'conclave_writes_refused_total{job="conclave", instance="a"}', values: 0+60x20}
+      - {series: 'conclave_store_pressure{job="conclave", instance="a"}', values: 100x20}
+      - {series: 'conclave_writes_refused_total{job="conclave", instance="b"}', values: 0x3 500x16}
+      - {series: 'conclave_store_pressure{job="conclave", instance="b"}', values: 100x4 0x15}
+    alert_rule_test:
+      - {alertname: ConclaveWritesRefused, eval_time: 5m, exp_alerts: []}
+      - {alertname: ConclaveWritesRefused, eval_time: 9m, exp_alerts: [{
+          exp_labels: {severity: critical, job: conclave, instance: a},
+          exp_annotations: &ConclaveWritesRefused {
+            summary: "A host refuses writes, because its disk cannot keep up.",
+            runbook: "docs/alerts.md#conclavewritesrefused"}}]}
+      - {alertname: ConclaveWritesSlowed, eval_time: 14m, exp_alerts: []}
+      - {alertname: ConclaveWritesSlowed, eval_time: 15m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveWritesSlowed {
+            summary: "Clients send more than the disk of a host takes, so their writes wait.",
+            runbook: "docs/alerts.md#conclavewritesslowed"}}]}
+
+  - name: a process restarts every two minutes
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="conclave", instance="a"}', values: 1 1 2 2 3 3 4 4 5x40}
+    alert_rule_test:
+      - {alertname: ConclaveProcessRestarting, eval_time: 7m, exp_alerts: []}
+      - {alertname: ConclaveProcessRestarting, eval_time: 8m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveProcessRestarting {
+            summary: "A host or gateway has restarted more than three times in half an hour.",
+            runbook: "docs/alerts.md#conclaveprocessrestarting"}}]}
+      - {alertname: ConclaveProcessRestarting, eval_time: 40m, exp_alerts: []}
+
+  - name: elections go on in one cluster, and end with a rolling restart in another
+    interval: 1m
+    input_series:
+      - {series: 'conclave_replica_term{job="conclave", instance="a", shard="0"}', values: 1+1x30}
+      - {series: 'conclave_replica_term{job="conclave-other", instance="b", shard="0"}', values: 1+1x6 7x23}
+    alert_rule_test:
+      - {alertname: ConclaveElectionsFrequent, eval_time: 19m, exp_alerts: []}
+      - {alertname: ConclaveElectionsFrequent, eval_time: 21m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave},
+          exp_annotations: &ConclaveElectionsFrequent {
+            summary: "Shards elect new leaders again and again, and writes pause each time.",
+            runbook: "docs/alerts.md#conclaveelectionsfrequent"}}]}
+
+  - name: a host gets a new store
+    interval: 1m
+    input_series:
+      - {series: 'conclave_store_number{job="conclave", instance="a"}', values: 1x4 stale _ 9x70}
+    alert_rule_test:
+      - {alertname: ConclaveStoreReplaced, eval_time: 4m, exp_alerts: []}
+      - {alertname: ConclaveStoreReplaced, eval_time: 7m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveStoreReplaced {
+            summary: "A host lost its store and was rebuilt from the others. If it happens again, replace its disk.",
+            runbook: "docs/alerts.md#conclavestorereplaced"}}]}
+      - {alertname: ConclaveStoreReplaced, eval_time: 70m, exp_alerts: []}
+
+  - name: one disk is slow, one is fast and one is idle
+    interval: 1m
+    input_series:
+      - {series: 'conclave_log_sync_duration_seconds_sum{job="conclave", instance="a"}', values: 0+30x20}
+      - {series: 'conclave_log_sync_duration_seconds_count{job="conclave", instance="a"}', values: 0+100x20}
+      - {series: 'conclave_log_sync_duration_seconds_sum{job="conclave", instance="b"}', values: 0+30x20}
+      - {series: 'conclave_log_sync_duration_seconds_count{job="conclave", instance="b"}', values: 0+9000x20}
+      - {series: 'conclave_log_sync_duration_seconds_sum{job="conclave", instance="c"}', values: 1x20}
+      - {series: 'conclave_log_sync_duration_seconds_count{job="conclave", instance="c"}', values: 1x20}
+    alert_rule_test:
+      - {alertname: ConclaveDiskSlow, eval_time: 15m, exp_alerts: []}
+      - {alertname: ConclaveDiskSlow, eval_time: 17m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: a},
+          exp_annotations: &ConclaveDiskSlow {
+            summary: "The disk of a host needs more than 100 ms for a sync on average.",
+            runbook: "docs/alerts.md#conclavediskslow"}}]}
+
+  - name: a gateway has many connections
+    interval: 1m
+    input_series:
+      - {series: 'process_open_fds{job="conclave", instance="g"}', values: 700x10 900x15}
+      - {series: 'process_max_fds{job="conclave", instance="g"}', values: 1000x26}
+    alert_rule_test:
+      - {alertname: ConclaveFileDescriptorsLow, eval_time: 20m, exp_alerts: []}
+      - {alertname: ConclaveFileDescriptorsLow, eval_time: 21m, exp_alerts: [{
+          exp_labels: {severity: warning, job: conclave, instance: g},
+          exp_annotations: &ConclaveFileDescriptorsLow {
+            summary: "A host or gateway uses more than 80% of the files and connections that it may open.",
+            runbook: "docs/alerts.md#conclavefiledescriptorslow"}}]}

@@ -1,0 +1,156 @@
+# Alerts for Conclave. Load this file with Prometheus's `rule_files`; the Helm chart installs the same rules.
+# The rules watch each scrape job whose name starts with "conclave", and treat each job as one cluster.
+# docs/alerts.md has the runbooks, and cases.yaml the tests. After a change, copy this file to helm/conclave/alerts.
+groups:
+  - name: conclave
+    rules:
+      # Every target that has not been a gateway is a host. The chart replaces this expression with `hosts.count`.
+      - record: job:conclave_hosts:expected
+        expr: |-
+          count by (job) (up{job=~"conclave.*"} unless on (job, instance) last_over_time(conclave_sessions{job=~"conclave.*"}[1d]))
+      - record: job:conclave_shards:count
+        expr: |-
+          count by (job) (group by (job, shard) (conclave_replica_leading{job=~"conclave.*"}))
+
+      - alert: ConclaveClusterDown
+        expr: |-
+          job:conclave_hosts:expected{job=~"conclave.*"} unless on (job) conclave_replicas{job=~"conclave.*"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: No host of the cluster can be scraped.
+          runbook: docs/alerts.md#conclaveclusterdown
+
+      # The number of shards comes from the past, because no host reports a shard whose hosts are all down.
+      # A leader of the last minute counts, because scrapes at different moments can miss a leadership that moves.
+      - alert: ConclaveShardWithoutLeader
+        expr: |-
+          max_over_time(job:conclave_shards:count{job=~"conclave.*"}[6h])
+          unless on (job) (
+            count by (job) (group by (job, shard) (
+              conclave_replica_leading{job=~"conclave.*"} == 1
+              or max_over_time(conclave_replica_leading{job=~"conclave.*"}[1m]) == 1
+            )) >= max_over_time(job:conclave_shards:count{job=~"conclave.*"}[6h])
+          )
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Rooms cannot be written to, because most hosts of their shard are away.
+          runbook: docs/alerts.md#conclaveshardwithoutleader
+
+      - alert: ConclaveReplicaStopped
+        expr: |-
+          conclave_replica_stopped{job=~"conclave.*"} > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A replica broke. Its peers serve; conclave status names the reason.
+          runbook: docs/alerts.md#conclavereplicastopped
+
+      # RESOURCE_EXHAUSTED is left out, because it also answers a client that has reached a limit of its room.
+      - alert: ConclaveCallsFailing
+        expr: |-
+          sum by (job, instance) (rate(conclave_call_duration_seconds_count{job=~"conclave.*", code=~"UNAVAILABLE|INTERNAL|UNKNOWN|DATA_LOSS"}[2m]))
+          / sum by (job, instance) (rate(conclave_call_duration_seconds_count{job=~"conclave.*"}[2m])) > 0.05
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 5% of the calls at a gateway fail through no fault of the clients.
+          runbook: docs/alerts.md#conclavecallsfailing
+
+      - alert: ConclaveWritesRefused
+        expr: |-
+          rate(conclave_writes_refused_total{job=~"conclave.*"}[2m]) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A host refuses writes, because its disk cannot keep up.
+          runbook: docs/alerts.md#conclavewritesrefused
+
+      # A host of the last three minutes counts, so that the absences of a rolling restart do not add up.
+      - alert: ConclaveHostMissing
+        expr: |-
+          job:conclave_hosts:expected{job=~"conclave.*"}
+          unless on (job) (
+            count by (job) (group by (job, instance) (last_over_time(conclave_replicas{job=~"conclave.*"}[3m])))
+            >= on (job) job:conclave_hosts:expected{job=~"conclave.*"}
+          )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: A host is away or cannot be scraped. The loss of another one may stop rooms.
+          runbook: docs/alerts.md#conclavehostmissing
+
+      - alert: ConclaveShardLacksReplica
+        expr: |-
+          count by (job) (
+            sum by (job, shard) (1 - conclave_replica_stopped{job=~"conclave.*"})
+            < max by (job, shard) (conclave_replica_voters{job=~"conclave.*"})
+          )
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Shards have had fewer running replicas than voters for half an hour.
+          runbook: docs/alerts.md#conclaveshardlacksreplica
+
+      - alert: ConclaveGatewayMissing
+        expr: |-
+          up{job=~"conclave.*"} == 0 and on (job, instance) last_over_time(conclave_sessions{job=~"conclave.*"}[1d])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A gateway is away or cannot be scraped.
+          runbook: docs/alerts.md#conclavegatewaymissing
+
+      - alert: ConclaveProcessRestarting
+        expr: |-
+          changes(process_start_time_seconds{job=~"conclave.*"}[30m]) > 3
+        labels: {severity: warning}
+        annotations:
+          summary: A host or gateway has restarted more than three times in half an hour.
+          runbook: docs/alerts.md#conclaveprocessrestarting
+
+      - alert: ConclaveElectionsFrequent
+        expr: |-
+          max by (job) (changes(conclave_replica_term{job=~"conclave.*"}[10m])) > 4
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Shards elect new leaders again and again, and writes pause each time.
+          runbook: docs/alerts.md#conclaveelectionsfrequent
+
+      - alert: ConclaveStoreReplaced
+        expr: |-
+          changes(conclave_store_number{job=~"conclave.*"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A host lost its store and was rebuilt from the others. If it happens again, replace its disk.
+          runbook: docs/alerts.md#conclavestorereplaced
+
+      - alert: ConclaveWritesSlowed
+        expr: |-
+          conclave_store_pressure{job=~"conclave.*"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Clients send more than the disk of a host takes, so their writes wait.
+          runbook: docs/alerts.md#conclavewritesslowed
+
+      - alert: ConclaveDiskSlow
+        expr: |-
+          rate(conclave_log_sync_duration_seconds_sum{job=~"conclave.*"}[5m])
+          / rate(conclave_log_sync_duration_seconds_count{job=~"conclave.*"}[5m]) > 0.1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of a host needs more than 100 ms for a sync on average.
+          runbook: docs/alerts.md#conclavediskslow
+
+      - alert: ConclaveFileDescriptorsLow
+        expr: |-
+          process_open_fds{job=~"conclave.*"} / process_max_fds{job=~"conclave.*"} > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A host or gateway uses more than 80% of the files and connections that it may open.
+          runbook: docs/alerts.md#conclavefiledescriptorslow

@@ -1,0 +1,181 @@
+//! Causes real faults in a cluster that a real Prometheus scrapes, and waits for the alerts that they must trigger.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, Result, ensure};
+use conclave_client::Client;
+use conclave_proto::v1::{NewItem, SendItemsRequest};
+use conclave_tests::claims::within;
+use conclave_tests::cluster::Cluster;
+use conclave_workload::patience::eventually;
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+
+use crate::prometheus::{self, Prometheus};
+use crate::{QUEUE, rules};
+
+const SHARDS: u16 = 4;
+/// Alerts that end when all hosts are back.
+const OUTAGE: [&str; 4] =
+    ["ConclaveClusterDown", "ConclaveShardWithoutLeader", "ConclaveHostMissing", "ConclaveShardLacksReplica"];
+
+/// Returns the rules without their `for`, and with seconds in place of the windows that delay an alert by minutes.
+fn shortened(rules: &str) -> String {
+    let lines: Vec<&str> = rules.lines().filter(|line| !line.trim_start().starts_with("for: ")).collect();
+    lines.join("\n").replace("[1m]", "[2s]").replace("[2m]", "[5s]").replace("[3m]", "[2s]")
+}
+
+/// Returns the metric selectors of a rule file, such as `up{job=~"conclave.*"}`. Every selector there names the job.
+fn selectors(rules: &str) -> BTreeSet<&str> {
+    let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_:".contains(letter);
+    let selector = |(brace, _): (usize, &str)| {
+        let start = rules[..brace].trim_end_matches(is_in_name).len();
+        Some(&rules[start..=brace + rules[brace..].find('}')?])
+    };
+    rules.match_indices("{job=~").filter_map(selector).collect()
+}
+
+/// Starts a write every 100 ms, without waiting for the earlier writes, whose outcome does not matter.
+async fn write_continuously(client: Client) {
+    let (mut ticks, mut writes) = (tokio::time::interval(Duration::from_millis(100)), JoinSet::new());
+    loop {
+        ticks.tick().await;
+        let (client, items) = (client.clone(), vec![NewItem { body: "a".into(), ..Default::default() }]);
+        let request = SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() };
+        writes.spawn(async move { client.send_items(request).await.is_ok() });
+    }
+}
+
+/// A cluster, the Prometheus that scrapes it, and the alerts that faults have triggered so far.
+struct MonitoredCluster {
+    cluster: Cluster,
+    prometheus: Prometheus,
+    triggered: BTreeSet<&'static str>,
+}
+
+impl MonitoredCluster {
+    async fn wait_for_data(&self, query: &str) -> Result<()> {
+        eventually(query, || async {
+            ensure!(!self.prometheus.series(query).await?.is_empty(), "the query has no data");
+            Ok(())
+        })
+        .await
+    }
+
+    async fn wait_until_firing(&mut self, alert: &'static str) -> Result<()> {
+        self.wait_for_data(&format!(r#"ALERTS{{alertname="{alert}", alertstate="firing"}}"#)).await?;
+        self.triggered.insert(alert);
+        Ok(())
+    }
+
+    /// Waits until no alert fires whose name matches one of the regular expressions.
+    async fn wait_until_silent(&self, alerts: &[&str]) -> Result<()> {
+        let query = format!(r#"ALERTS{{alertname=~"{}"}}"#, alerts.join("|"));
+        eventually("the end of alerts", || async {
+            let firing = self.prometheus.series(&query).await?;
+            ensure!(firing.is_empty(), "these alerts fire: {firing:?}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Opens connections to the gateway, and lowers its limit of open files to a little more than it then has open.
+    async fn use_up_file_descriptors(&self) -> Result<Vec<TcpStream>> {
+        const CONNECTIONS: usize = 100;
+        const SPARE: u64 = 15;
+        let mut connections = Vec::new();
+        for _ in 0..CONNECTIONS {
+            connections.push(TcpStream::connect(self.cluster.gateway_address()).await?);
+        }
+        let pid = self.cluster.gateway_pid().context("the gateway runs")?;
+        // The gateway accepts connections in order, so this answer proves that it has accepted all the others.
+        crate::get(self.cluster.gateway_address(), "/metrics").await?;
+        let limit = Some(u64::try_from(fs::read_dir(format!("/proc/{pid}/fd"))?.count())? + SPARE);
+        let pid = Pid::from_raw(pid.try_into()?).context("a process id")?;
+        prlimit(Some(pid), Resource::Nofile, Rlimit { current: limit, maximum: limit })?;
+        Ok(connections)
+    }
+
+    /// Kills one host after the other, until none runs.
+    async fn lose_all_hosts(&mut self) -> Result<()> {
+        self.cluster.kill_host(2)?;
+        self.wait_until_firing("ConclaveHostMissing").await?;
+        self.wait_until_firing("ConclaveShardLacksReplica").await?;
+        self.wait_until_silent(&["ConclaveShardWithoutLeader", "ConclaveClusterDown"]).await?;
+
+        self.cluster.kill_host(1)?;
+        self.wait_until_firing("ConclaveShardWithoutLeader").await?;
+        // A leader without a majority must stop reporting that it leads, or the alert would miss its shards.
+        self.wait_for_data("sum(conclave_replica_leading) == 0").await?;
+
+        self.cluster.kill_host(0)?;
+        self.wait_until_firing("ConclaveClusterDown").await?;
+        self.wait_until_firing("ConclaveCallsFailing").await?;
+        // No host reports the shards any more, and the alert must go on.
+        self.wait_until_firing("ConclaveShardWithoutLeader").await
+    }
+
+    /// Restarts the gateway until the alert fires, and lets Prometheus scrape each of the gateway's processes.
+    async fn restart_gateway_repeatedly(&mut self) -> Result<()> {
+        let start = format!(r#"process_start_time_seconds{{instance="{}"}}"#, self.cluster.gateway_address());
+        while self.prometheus.series(&format!("changes({start}[1h]) > 3")).await?.is_empty() {
+            self.cluster.restart_gateway()?;
+            let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
+            self.wait_for_data(&format!("timestamp({start}) > {now}")).await?;
+        }
+        self.wait_until_firing("ConclaveProcessRestarting").await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[expect(clippy::print_stdout, reason = "the test reports which alerts it triggers")]
+async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> {
+    if !prometheus::is_installed("real_faults_trigger_alerts_and_every_selector_has_data") {
+        return Ok(());
+    }
+    within(async {
+        let rules = rules::read()?;
+        let cluster = Cluster::start_with(3, SHARDS, &[("CONCLAVE_GATEWAY_METRICS", "true")]).await?;
+        let second_gateway = cluster.start_extra_gateway_with_flags(&["--metrics".to_owned()])?;
+        let mut targets = cluster.host_addresses().to_vec();
+        targets.extend([cluster.gateway_address().to_owned(), second_gateway.address.replace("http://", "")]);
+        let file = cluster.folder().join("rules.yaml");
+        fs::write(&file, shortened(&rules))?;
+        let prometheus = Prometheus::start(cluster.folder(), &targets, &[&file])?;
+        let mut load = JoinSet::new();
+        load.spawn(write_continuously(cluster.client_with_room("worker", "lab").await?));
+        let mut monitored = MonitoredCluster { cluster, prometheus, triggered: BTreeSet::new() };
+        let healthy = format!("sum(up) == 5 and on () job:conclave_shards:count == {SHARDS}");
+        monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
+        // The disk of the test's machine may really be slow.
+        let names = || rules::alerts(&rules).into_iter().map(|(name, _)| name);
+        monitored.wait_until_silent(&names().filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>()).await?;
+
+        drop(second_gateway);
+        let connections = monitored.use_up_file_descriptors().await?;
+        monitored.wait_until_firing("ConclaveGatewayMissing").await?;
+        monitored.wait_until_firing("ConclaveFileDescriptorsLow").await?;
+        monitored.wait_until_silent(&OUTAGE).await?;
+        drop(connections);
+
+        monitored.lose_all_hosts().await?;
+        load.abort_all();
+        fs::remove_dir_all(monitored.cluster.data_folder(2).join("store"))?;
+        (0..3).try_for_each(|host| monitored.cluster.start_host(host))?;
+        monitored.restart_gateway_repeatedly().await?;
+        monitored.wait_until_firing("ConclaveStoreReplaced").await?;
+        monitored.wait_until_silent(&OUTAGE).await?;
+
+        ensure!(selectors(&rules).len() > 10, "too few selectors were found: {:?}", selectors(&rules));
+        for selector in selectors(&rules) {
+            monitored.wait_for_data(&format!("last_over_time({selector}[10m])")).await?;
+        }
+        let (real, others): (Vec<_>, Vec<_>) = names().partition(|name| monitored.triggered.contains(name));
+        println!("triggered by a real fault: {}\ntriggered only in promtool: {}", real.join(", "), others.join(", "));
+        Ok(())
+    })
+    .await
+}
