@@ -30,6 +30,7 @@ mod records;
 mod room;
 mod session;
 mod shared;
+mod slots;
 mod tools;
 mod transaction;
 mod upkeep;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use conclave_client::{ClientError, Update, UpdateKind};
 use conclave_proto::v1::event::Kind;
-use conclave_proto::v1::{ErrorReason, RequestProgressRequest, WatchEntriesRequest};
+use conclave_proto::v1::{ErrorReason, ListEntryChangesRequest, RequestProgressRequest, WatchEntriesRequest};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -20,6 +20,7 @@ use crate::error::{Code, Error, Result};
 use crate::limits::MAX_EVENT_STREAMS;
 use crate::records::{BOARD, IDENTITY};
 use crate::room::Room;
+use crate::slots::pause;
 use crate::upkeep::{self, CallLog};
 
 /// Maximum number of meshworks that one gateway mirrors.
@@ -104,7 +105,7 @@ impl Mirrors {
         const OWN_REFERENCES: usize = 2;
         loop {
             // Nothing signals that a mirror is no longer used, so look at intervals.
-            sleep(LINGER).await;
+            pause(LINGER).await;
             let mut open = self.open.lock();
             if Arc::strong_count(mirror) == OWN_REFERENCES && mirror.last_used.lock().elapsed() >= LINGER {
                 open.remove(&(room.project.clone(), room.name.clone()));
@@ -160,6 +161,39 @@ impl Mirror {
 
     /// Waits until the board has every change that was acknowledged before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
+        if self.compare_with_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
+    }
+
+    /// Asks the room for the changes that the board lacks, and waits for them. Returns false if that does not tell,
+    /// for instance because the board is still loading. Unlike RequestProgress, this does not wake other gateways.
+    async fn compare_with_history(&self, room: &Room) -> Result<bool> {
+        let (parent, after_revision) = (room.path(), self.revision());
+        if after_revision == 0 {
+            return Ok(false);
+        }
+        let request = ListEntryChangesRequest { parent, after_revision, prefix: BOARD.into(), ..Default::default() };
+        let lacking = match room.call(request).await {
+            Err(error) if matches!(error.reason, Some(ErrorReason::RevisionTooOld | ErrorReason::CursorAhead)) => {
+                return Ok(false);
+            }
+            lacking => lacking?,
+        };
+        let last_change = lacking.events.last().map_or(after_revision, |event| event.revision);
+        if !lacking.next_page_token.is_empty() || !self.reaches(last_change, room).await {
+            return Ok(false);
+        }
+        // The later revisions did not change the board. Noting that keeps the next comparison short.
+        self.revision.send_if_modified(|revision| {
+            let is_behind = (last_change..lacking.revision).contains(revision);
+            if is_behind {
+                *revision = lacking.revision;
+            }
+            is_behind
+        });
+        Ok(true)
+    }
+
+    async fn wait_for_progress(&self, room: &Room) -> Result<()> {
         let deadline = Instant::now() + BARRIER_TIMEOUT;
         let mut wanted = u64::MAX;
         while Instant::now() < deadline {

@@ -17,6 +17,7 @@ use crate::links;
 use crate::meshwork::Meshwork;
 use crate::mirror::Mirror;
 use crate::room::Room;
+use crate::slots::pause;
 use crate::transaction::{Transaction, to_json};
 
 /// Maximum number of leases that one commit renews. Each needs two of a commit's 128 writes.
@@ -56,7 +57,7 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
     let interval = room.shared.window_ttl() / RENEWALS_PER_LEASE;
     loop {
         // Leases age with time, so only a timer can tell when they are due.
-        sleep(interval / 2).await;
+        pause(interval / 2).await;
         let agents = mirror.agents_where(|seat| seat.waits.load(Ordering::Relaxed) > 0);
         for agents in agents.chunks(RENEWALS_PER_COMMIT) {
             let mut transaction = Transaction::default();
@@ -82,7 +83,7 @@ async fn fetch_from_links(room: &Room, mirror: &Arc<Mirror>) {
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }
         // A gateway that dies tells nobody about the messages that it left in an outbox.
-        sleep(FETCH_INTERVAL).await;
+        pause(FETCH_INTERVAL).await;
     }
 }
 

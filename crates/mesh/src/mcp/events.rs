@@ -1,7 +1,6 @@
 //! Answers a running call with plain JSON if it is quick, and otherwise with server-sent events.
 
 use std::pin::Pin;
-use std::sync::LazyLock;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,14 +12,13 @@ use http::{Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
+use crate::slots::next_slot;
 use crate::web::{self, Body};
 
 /// Time after a request's arrival at which the event stream begins. Clients are promised a start within a second.
 const JSON_PATIENCE: Duration = Duration::from_millis(750);
 /// Time between two signs of life, which keep proxies and editors from ending a silent call.
 const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
-/// Signs of life are sent at multiples of this time. Waking a thread for each one alone would cost more than sending it.
-const SLOT: Duration = Duration::from_millis(250);
 /// A comment in an event stream, which clients ignore.
 const COMMENT: &str = ": waiting\n\n";
 
@@ -52,13 +50,6 @@ impl RunningCall {
         let response = Some(FuturesUnordered::from_iter([self.response]));
         web::event_stream(Events { response, progress: self.progress, arrival, ticks, lowest_progress: None })
     }
-}
-
-/// Rounds a time up to the start of a slot.
-fn next_slot(time: Instant) -> Instant {
-    static FIRST_SLOT: LazyLock<Instant> = LazyLock::new(Instant::now);
-    let into_slot = time.saturating_duration_since(*FIRST_SLOT).as_nanos() % SLOT.as_nanos();
-    time + (SLOT - Duration::from_nanos(into_slot as u64))
 }
 
 /// Stream of signs of life that ends with the call's response.
