@@ -60,7 +60,7 @@ const fn wanted(purpose: Purpose, what: &'static str, package: &'static str, is_
     Need { what, package, purpose, required: false, is_here }
 }
 
-const NEEDS: [Need; 15] = [
+const NEEDS: [Need; 16] = [
     required(Purpose::Trial, "a C compiler", "gcc", || on_path("cc")),
     required(Purpose::Build, "a C++ compiler", "g++", || on_path("c++")),
     required(Purpose::Build, "libclang", "libclang-dev", has_libclang),
@@ -74,6 +74,7 @@ const NEEDS: [Need; 15] = [
     wanted(Purpose::Faults, "Prometheus", "prometheus", || on_path("promtool")),
     wanted(Purpose::Faults, "Chromium", "chromium", || on_path("chromium")),
     wanted(Purpose::Faults, "Python with virtual environments", "python3-venv", has_python_venv),
+    wanted(Purpose::Faults, "a keychain", "gnome-keyring dbus-daemon dbus-bin", has_keychain),
     required(Purpose::RabbitMq, "RabbitMQ", "rabbitmq-server", || on_path("rabbitmq-server")),
     required(Purpose::Etcd, "etcd", "etcd-server", || on_path("etcd")),
 ];
@@ -228,6 +229,10 @@ fn has_protoc() -> bool {
     let mut protoc = Command::new("protoc");
     protoc.args(["--descriptor_set_out=/dev/null", "google/protobuf/timestamp.proto"]);
     protoc.stderr(Stdio::null()).status().is_ok_and(|status| status.success())
+}
+
+fn has_keychain() -> bool {
+    ["gnome-keyring-daemon", "dbus-daemon", "dbus-send"].into_iter().all(on_path)
 }
 
 /// True if `python3 -m venv` works. Debian has the module `ensurepip`, which that command needs, in a separate package.

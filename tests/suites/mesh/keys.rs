@@ -4,7 +4,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
-use conclave_proto::v1::{GetRoomRequest, ListRoomsRequest, RevokeTokenRequest, WatchRoomResponse, watch_room_response};
+use conclave_proto::v1::{
+    GetRoomRequest, ListRoomsRequest, RevokeTokenRequest, WatchRoomResponse, watch_room_response,
+};
 use conclave_tests::cluster::CLUSTER_TOKEN;
 use conclave_tests::mesh::{Window, account_key};
 use conclave_tests::raw::RawClient;

@@ -6,6 +6,7 @@ mod bridge;
 mod bridge_outages;
 mod bridge_process;
 mod editor_verbs;
+mod keychain;
 mod relay;
 mod setup;
 mod user;

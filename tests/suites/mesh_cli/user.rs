@@ -1,4 +1,4 @@
-//! A user with a home folder, a key and no keychain, and the cluster that the user talks to.
+//! A user with a home folder and a key, and the cluster that the user talks to.
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -62,7 +62,7 @@ impl User {
         command.env_clear().current_dir(self.home()).kill_on_drop(true);
         command.env("HOME", self.home()).env("PATH", self.programs()).env("XDG_RUNTIME_DIR", self.home());
         command.env("XDG_CONFIG_HOME", self.home().join(".config"));
-        command.env("DBUS_SESSION_BUS_ADDRESS", format!("unix:path={}/no-bus", self.home().display()));
+        command.env("DBUS_SESSION_BUS_ADDRESS", format!("unix:path={}/bus", self.home().display()));
         command.env("CONCLAVE_MESH_ADDRESS", &self.address);
         if !self.key.is_empty() {
             command.env("CONCLAVE_MESH_KEY", &self.key);
