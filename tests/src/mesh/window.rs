@@ -76,6 +76,12 @@ impl Window {
         window
     }
 
+    /// Returns a window that sends no `Conclave-Window`.
+    pub fn without_name(mut self) -> Window {
+        self.headers.retain(|(name, _)| *name != "conclave-window");
+        self
+    }
+
     /// Returns the same window with another version of MCP. It sends no `initialize` and no session id.
     pub fn with_protocol(&self, protocol: &'static str) -> Window {
         Window { protocol, ..self.clone() }

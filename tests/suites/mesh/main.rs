@@ -18,3 +18,4 @@ mod keys;
 mod limits;
 mod repeats;
 mod waits;
+mod windows;

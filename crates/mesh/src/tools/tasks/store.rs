@@ -125,3 +125,28 @@ pub(super) fn show(board: &Board, task: &Task, state: TaskState) -> Answer {
         "time": task.time,
     }))
 }
+
+#[cfg(test)]
+mod tests {
+    use conclave_proto::v1::Entry;
+
+    use super::*;
+
+    #[test]
+    fn new_task_deletes_the_oldest_one_only_if_that_is_closed() {
+        let deletions = |board: &Board, number| {
+            let mut transaction = Transaction::default();
+            forget_oldest(board, number, &mut transaction);
+            transaction.write_count()
+        };
+        let mut board = Board::default();
+        let value = json!({"state": "open", "priority": 0, "attempt": 0}).to_string().into();
+        board.apply(&key::assignment("t2"), Some(&Entry { value, ..Entry::default() }));
+        assert_eq!([0, 1, 2].map(|oldest| deletions(&board, KEPT_TASKS + oldest)), [0, 3, 0]);
+    }
+
+    #[test]
+    fn closed_tasks_are_listed_newest_first() {
+        assert!(closed_key(TaskState::Done, 10) < closed_key(TaskState::Done, 9));
+    }
+}
