@@ -26,7 +26,7 @@ pub(crate) fn note(text: &str) {
     let _ = writeln!(std::io::stderr(), "{}", escape_controls(text));
 }
 
-/// Prints an indented JSON document. [`line`] escapes characters as JSON does, so the value stays the same.
+/// Prints an indented JSON document. [`line()`] escapes characters as JSON does, so the value stays the same.
 pub(super) fn json(value: &Value) -> Result<()> {
     line(&serde_json::to_string_pretty(value)?)
 }
