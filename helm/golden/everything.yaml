@@ -273,6 +273,8 @@ spec:
               value: "debug"
             - name: CONCLAVE_GATEWAY_LOG_FORMAT
               value: "json"
+            - name: CONCLAVE_GATEWAY_MESH_CLAIM_TTL
+              value: "45m"
             - name: CONCLAVE_GATEWAY_METRICS
               value: "true"
             - name: CONCLAVE_GATEWAY_PAGE

@@ -14,7 +14,7 @@ clusterToken:
 config:
   cluster: {shards: 512, project: demo, heartbeat_ms: 500, election_min_ms: 1000, election_max_ms: 1500, version_interval_s: 0}
   host: {compact_after_entries: 10000000, keep_log_entries: 1000000, log: "info,conclave_raft=debug", log_format: json}
-  gateway: {reflection: true, page: true, metrics: true, token_audience: studio, log: debug, log_format: json}
+  gateway: {reflection: true, page: true, metrics: true, token_audience: studio, mesh_claim_ttl: 45m, log: debug, log_format: json}
 hosts:
   count: 5
   storage:
