@@ -7,7 +7,7 @@ use futures::future::try_join_all;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{Fixture, call_until_available, expect_messages, list, send};
+use crate::fixture::{Fixture, call_until_available, expect_messages, history, list, receive, send, texts};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
@@ -19,6 +19,7 @@ async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
             same_words_are_one_task,
             same_key_on_both_gateways_at_once_is_one_message,
             send_cut_off_by_a_dying_editor_and_repeated_arrives_once,
+            message_that_two_gateways_deliver_over_a_link_arrives_once,
             repeated_call_header_claims_one_task,
             repeated_call_header_does_not_undo_a_later_write,
         ]
@@ -71,6 +72,26 @@ async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixt
         fixture.on_second_gateway(&alice).call("send", message).await?;
     }
     expect_messages(&bob, &texts).await
+}
+
+/// Each sender delivers the whole outbox, so concurrent senders copy the same messages.
+async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fixture) -> Result<()> {
+    let [a, b, c, d] = fixture.team("near", ["a", "b", "c", "d"]).await?;
+    let [bob] = fixture.team("far", ["bob"]).await?;
+    a.call("link", json!({"target_meshwork": "far"})).await?;
+    let senders = [a, b, fixture.on_second_gateway(&c), fixture.on_second_gateway(&d)];
+    let mut sent = Vec::new();
+    for round in 0..10 {
+        let batch = [0, 1, 2, 3].map(|sender| format!("{round}.{sender}"));
+        try_join_all(senders.iter().zip(&batch).map(|(sender, text)| send(sender, "far/bob", text))).await?;
+        sent.extend(batch);
+    }
+    receive(&bob, sent.len()).await?;
+    let arrived = history(&bob).await?;
+    let mut arrived = texts(&arrived);
+    arrived.sort_unstable();
+    ensure!(arrived == sent, "{arrived:?}");
+    Ok(())
 }
 
 async fn repeated_call_header_claims_one_task(fixture: &Fixture) -> Result<()> {
