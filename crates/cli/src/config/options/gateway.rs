@@ -1,0 +1,116 @@
+//! Defines the general options of the `[gateway]` section, which configure a single gateway.
+
+use super::{Kind, Section, Spec};
+
+pub static GATEWAY_LISTEN: Spec = Spec {
+    section: Section::Gateway,
+    name: "listen",
+    flag: "listen",
+    kind: Kind::Text,
+    meaning: "Where clients connect: host:port. Port 0 lets the system choose.",
+    default: Some("127.0.0.1:7080"),
+    example: "127.0.0.1:7080",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_HOSTS: Spec = Spec {
+    section: Section::Gateway,
+    name: "hosts",
+    flag: "hosts",
+    kind: Kind::List,
+    meaning: "Internal addresses of hosts to ask for the shard map; 1 to 64, any of them will do.",
+    default: None,
+    example: "10.0.0.1:7100,10.0.0.2:7100,10.0.0.3:7100",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_INSECURE: Spec = Spec {
+    section: Section::Gateway,
+    name: "insecure",
+    flag: "insecure",
+    kind: Kind::Boolean,
+    meaning: "Allows listening beyond loopback without TLS. Use it only on a trusted network.",
+    default: Some("false"),
+    example: "false",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_REFLECTION: Spec = Spec {
+    section: Section::Gateway,
+    name: "reflection",
+    flag: "reflection",
+    kind: Kind::Boolean,
+    meaning: "Enables gRPC reflection for clients.",
+    default: Some("false"),
+    example: "false",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_PAGE: Spec = Spec {
+    section: Section::Gateway,
+    name: "page",
+    flag: "page",
+    kind: Kind::Boolean,
+    meaning: "Serves a web page at / that opens a room with a token.",
+    default: Some("false"),
+    example: "false",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_METRICS: Spec = Spec {
+    section: Section::Gateway,
+    name: "metrics",
+    flag: "metrics",
+    kind: Kind::Boolean,
+    meaning: "Serves Prometheus metrics at /metrics, on the clients' port.",
+    default: Some("false"),
+    example: "false",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_TOKEN_AUDIENCE: Spec = Spec {
+    section: Section::Gateway,
+    name: "token_audience",
+    flag: "token-audience",
+    kind: Kind::Text,
+    meaning: "Name of this cluster in the `aud` of participants' tokens, the same on each gateway; 1 to 255 characters. A \
+              token that names only other audiences is refused, one without `aud` is accepted. Without this option `aud` is \
+              not read.",
+    default: None,
+    example: "studio",
+    since: "0.2.0",
+};
+
+pub static GATEWAY_MESH_CLAIM_TTL: Spec = Spec {
+    section: Section::Gateway,
+    name: "mesh_claim_ttl",
+    flag: "mesh-claim-ttl",
+    kind: Kind::Text,
+    meaning: "Time after an MCP agent's last sign of life at which its claims on tasks end; a whole number with a unit, \
+              2s to 24h.",
+    default: Some("30m"),
+    example: "30m",
+    since: "0.2.0",
+};
+
+pub static GATEWAY_LOG: Spec = Spec {
+    section: Section::Gateway,
+    name: "log",
+    flag: "log",
+    kind: Kind::Text,
+    meaning: "Log level: error, warn, info or debug, or a filter such as `info,conclave_gateway=debug`.",
+    default: Some("info"),
+    example: "info",
+    since: "0.1.0",
+};
+
+pub static GATEWAY_LOG_FORMAT: Spec = Spec {
+    section: Section::Gateway,
+    name: "log_format",
+    flag: "log-format",
+    kind: Kind::Text,
+    meaning: "Format of log lines: text or json.",
+    default: Some("text"),
+    example: "text",
+    since: "0.1.0",
+};
