@@ -20,6 +20,8 @@ const WRITTEN_ROOMS: usize = 2;
 const TEST_WITHIN: Duration = Duration::from_secs(240);
 /// Number of lines of each log that a failed test prints.
 const LAST_LINES: usize = 40;
+/// Exit code of a host that ends with an error message.
+const ERROR_EXIT_CODE: i32 = 1;
 
 /// Lock held by the running test. On two cores, a second cluster would slow the first one enough to cause elections.
 static ALONE: Mutex<()> = Mutex::const_new(());
@@ -117,7 +119,19 @@ impl<'a> Fixture<'a> {
     pub async fn refusal_at_next_start(&mut self, host: usize) -> Result<String> {
         let earlier_bytes = self.cluster.host_log(host).len();
         self.cluster.start_host(host)?;
-        Ok(self.cluster.refused(host).await?.split_off(earlier_bytes))
+        self.wait_for_error_exit(host).await?;
+        Ok(self.cluster.host_log(host).split_off(earlier_bytes))
+    }
+
+    /// Waits until a host exits by itself. Fails if the host ends with success, with a panic or by a signal.
+    pub async fn wait_for_error_exit(&mut self, host: usize) -> Result<()> {
+        let status = eventually("the exit of a host", || {
+            let status = self.cluster.poll_host_exit_status(host);
+            async move { status?.with_context(|| format!("host {host} still runs")) }
+        })
+        .await?;
+        ensure!(status.code() == Some(ERROR_EXIT_CODE), "host {host} ended with {status}");
+        Ok(())
     }
 
     /// Returns the index of the host whose address is in a field of a status record.

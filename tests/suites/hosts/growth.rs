@@ -39,7 +39,7 @@ async fn replacing_all_founders_under_load_fails_no_call_and_loses_no_data() -> 
 async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     let founders = fixture.cluster.running_host_addresses();
     fixture.cluster.add_host(&[]).await?;
-    // One more replica of a StatefulSet has the settings of the founders, and is not in tremaining list.
+    // One more replica of a StatefulSet has the settings of the founders, and is not in their list.
     let fifth = fixture.cluster.start_new_host(&["--initial-hosts", &founders, "--shards", &SHARDS.to_string()])?;
     fixture.wait_until_host_has_its_share(fifth).await?;
     for host in 0..=fifth {
@@ -56,11 +56,7 @@ async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
     fixture.cluster.wait_until_host_is_listed(sixth).await?;
     for founder in FOUNDERS {
         fixture.run_node_command("remove", founder).await?;
-        eventually("the exit of a removed host", || {
-            let status = fixture.cluster.poll_host_exit_status(founder);
-            async { status?.context("the host still runs") }
-        })
-        .await?;
+        fixture.wait_for_error_exit(founder).await?;
         says(&fixture.cluster.host_log(founder), &[REMOVED])?;
     }
     fixture.cluster.wait_until_settled().await?;

@@ -12,7 +12,7 @@ const FOUNDER: usize = 0;
 const ENVIRONMENT: [(&str, &str); 2] = [("CONCLAVE_HOST_ZONE", "a"), ("CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER", "1s")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_host_grows_to_three_replicas_in_three_zones_with_balanced_leaders() -> Result<()> {
+async fn a_single_host_grows_to_three_zones_with_balanced_leaders_and_survives_losing_a_zone() -> Result<()> {
     with_cluster(1, SHARDS, &ENVIRONMENT, async |fixture| {
         fixture.cluster.add_host(&["--zone", "b"]).await?;
         fixture.grow(&["--zone", "c"]).await?;
@@ -27,22 +27,30 @@ async fn a_single_host_grows_to_three_replicas_in_three_zones_with_balanced_lead
         let leads = |record: &Value| record["leading"].as_u64() > Some(0);
         fixture.wait_for_host(FOUNDER, "a restarted host that leads shards", leads).await?;
 
-        for zone in ["a", "b"] {
-            let host = fixture.grow(&["--zone", zone]).await?;
-            let record = fixture.cluster.host_record(host).await?;
-            ensure!(record["zone"] == zone, "{record}");
-            check_three_zones_per_shard(fixture).await?;
-        }
-        Ok(())
+        let second_in_zone_a = grow_in_zone(fixture, "a").await?;
+        grow_in_zone(fixture, "b").await?;
+
+        fixture.cluster.kill_hosts(&[FOUNDER, second_in_zone_a])?;
+        fixture.write_to_all_shards().await.context("without zone a")
     })
     .await
 }
 
-async fn check_three_zones_per_shard(fixture: &Fixture<'_>) -> Result<()> {
+/// Adds a host to a zone, checks that all groups still span three zones, and returns the host's index.
+async fn grow_in_zone(fixture: &mut Fixture<'_>, zone: &str) -> Result<usize> {
+    let host = fixture.grow(&["--zone", zone]).await?;
+    let record = fixture.cluster.host_record(host).await?;
+    ensure!(record["zone"] == zone, "{record}");
+    check_three_zones_per_group(fixture).await?;
+    Ok(host)
+}
+
+/// Checks that every shard and the metadata group have replicas in three zones.
+async fn check_three_zones_per_group(fixture: &Fixture<'_>) -> Result<()> {
     let table = fixture.cluster.table().await?;
-    for (shard, _) in table.shards() {
-        let zones: BTreeSet<&str> = table.members(shard.group()).map(|(_, node)| node.zone.as_str()).collect();
-        ensure!(zones.len() == 3, "shard {} is in the zones {zones:?}", shard.0);
+    for group in table.groups() {
+        let zones: BTreeSet<&str> = table.members(group).map(|(_, node)| node.zone.as_str()).collect();
+        ensure!(zones.len() == 3, "{group:?} is in the zones {zones:?}");
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::claims::says;
+use conclave_workload::patience::eventually;
 use serde_json::Value;
 
 use crate::fixture::{Fixture, SHARDS, with_cluster};
@@ -16,11 +17,13 @@ async fn an_empty_folder_takes_over_its_name_and_the_old_folder_is_then_refused(
         let founder = *fixture.metadata_hosts().await?.first().context("no host has a metadata replica")?;
         replace_folder_and_bring_old_one_back(fixture, founder).await.context("a founder")?;
         replace_folder_and_bring_old_one_back(fixture, joined).await.context("a host that has joined")?;
+        wipe_and_start_before_all_other_hosts(fixture, joined).await.context("a wiped host that starts first")?;
 
         let before = fixture.cluster.host_record(founder).await?;
         fixture.cluster.kill_host(founder)?;
         fixture.cluster.wipe_host(founder)?;
-        start_and_wait_for_takeover(fixture, founder, &before).await.context("a second wipe of the same host")
+        fixture.cluster.start_host(founder)?;
+        wait_for_takeover(fixture, founder, &before).await.context("a second wipe of the same host")
     })
     .await
 }
@@ -31,7 +34,8 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     let (old, newest) = (folder.with_extension("old"), folder.with_extension("newest"));
     fixture.cluster.kill_host(host)?;
     fs::rename(&folder, &old)?;
-    start_and_wait_for_takeover(fixture, host, &before).await?;
+    fixture.cluster.start_host(host)?;
+    wait_for_takeover(fixture, host, &before).await?;
 
     fixture.cluster.stop_host(host).await?;
     fs::rename(&folder, &newest)?;
@@ -43,10 +47,34 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     fixture.cluster.wait_until_settled().await
 }
 
-/// Starts a host on an empty folder, and waits until the host is rebuilt as the same node. `before` is the host's
-/// earlier record in `conclave status`.
-async fn start_and_wait_for_takeover(fixture: &mut Fixture<'_>, host: usize, before: &Value) -> Result<()> {
+/// Wipes a host that has joined, and starts it while no other host runs. The same process must wait for the other
+/// hosts, and then take over its name.
+async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
+    let before = fixture.cluster.host_record(host).await?;
+    let all = fixture.cluster.running_hosts();
+    fixture.cluster.kill_hosts(&all)?;
+    fixture.cluster.wipe_host(host)?;
+
+    let earlier_bytes = fixture.cluster.host_log(host).len();
     fixture.cluster.start_host(host)?;
+    eventually("a host that waits for its cluster", || async {
+        says(&fixture.cluster.host_log(host).split_off(earlier_bytes), &["waiting for a host of the cluster"])
+    })
+    .await?;
+
+    for other in all.into_iter().filter(|other| *other != host) {
+        fixture.cluster.start_host(other)?;
+    }
+    let takeover = wait_for_takeover(fixture, host, &before).await;
+    let exit = fixture.cluster.poll_host_exit_status(host)?;
+    ensure!(exit.is_none(), "the wiped host has exited: {exit:?}");
+    takeover?;
+    fixture.write_to_all_shards().await
+}
+
+/// Waits until a host that started on an empty folder is rebuilt as the same node. `before` is the host's earlier
+/// record in `conclave status`.
+async fn wait_for_takeover(fixture: &Fixture<'_>, host: usize, before: &Value) -> Result<()> {
     let is_rebuilt = |record: &Value| {
         record["store"].as_u64() > before["store"].as_u64()
             && record["replicas"] == before["replicas"]

@@ -207,6 +207,37 @@ fn leaders_move_only_to_settled_hosts() {
 }
 
 #[test]
+fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
+    // The numbers of leaders are balanced, so only load can cause a transfer.
+    const LEADER_OF_SHARD: [u8; 4] = [1, 1, 2, 3];
+    let model = Model::new(running_cluster(3));
+    let settled = BTreeSet::from([1, 2, 3].map(node));
+    let (mut meter, start) = (LoadMeter::default(), Instant::now());
+    // Observes that both shards of the first host have applied `entries` since the start, and the other shards none.
+    let mut transfers_after = |seconds: u64, entries: u64| {
+        let mut reports = model.reports();
+        for (host, report) in &mut reports {
+            for status in &mut report.shards {
+                let leader = LEADER_OF_SHARD[status.shard as usize];
+                status.leading = *host == node(leader);
+                status.applied_index = Some(1_000_000 + if leader == 1 { entries } else { 0 });
+            }
+        }
+        let health = Health::new(&model.table, &reports);
+        assert_eq!(leaders::choose_transfers(&health, &settled, &LoadMeter::default()), [], "an empty meter");
+        meter.observe(&health, start + Duration::from_secs(seconds));
+        let transfers = leaders::choose_transfers(&health, &settled, &meter);
+        transfers.into_iter().map(|transfer| (transfer.shard, transfer.leader)).collect::<Vec<_>>()
+    };
+    let busy_shard = [(ShardId(0), "host-1:7000".to_owned())];
+    assert_eq!(transfers_after(0, 0), [], "a long log is no load");
+    assert_eq!(transfers_after(10, 5_000), [], "the window of 20 seconds has not ended");
+    assert_eq!(transfers_after(20, 10_000), busy_shard, "500 entries per second");
+    assert_eq!(transfers_after(30, 10_300), busy_shard, "the load counts until the next window ends");
+    assert_eq!(transfers_after(40, 10_600), [], "30 entries per second are too few");
+}
+
+#[test]
 fn move_turns_back_if_its_target_answers_but_never_runs_the_replica() {
     let mut model = Model::new(running_cluster(4));
     model.decide();

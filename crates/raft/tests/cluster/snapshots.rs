@@ -1,6 +1,17 @@
 //! Tests log purging, and snapshots for followers that lack purged entries.
 
-use conclave_raft::RaftOptions;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use conclave_proto::internal::v1::RaftSnapshotPart;
+use conclave_raft::limits::MAX_SNAPSHOT_SENDS;
+use conclave_raft::{PeerCall, RaftOptions};
+use conclave_storage::MemoryEngine;
+use conclave_types::{GroupId, ReplicaId};
+use parking_lot::Mutex;
+use prost::Message;
 
 use crate::harness::{Cluster, propose};
 
@@ -160,15 +171,18 @@ async fn snapshot_of_many_parts_is_transferred_completely() {
     assert!(cluster.network.calls(SNAPSHOT_PART) >= 10, "4 MiB in parts of 256 KiB");
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
-    let options = RaftOptions { compact_after_entries: 2, keep_log_entries: 0, ..RaftOptions::for_tests() };
-    let groups: Vec<_> = (1..=4).map(conclave_types::GroupId).collect();
-    let mut cluster = Cluster::start_with_groups(3, groups.clone(), options).await;
+/// Starts three hosts, kills host 3, and writes until that host needs a snapshot of every group. Returns the cluster
+/// and the engine of host 3.
+async fn cluster_whose_third_host_needs_snapshots(
+    groups: &[GroupId],
+    options: RaftOptions,
+) -> (Cluster, Arc<MemoryEngine>) {
+    let options = RaftOptions { compact_after_entries: 2, keep_log_entries: 0, ..options };
+    let mut cluster = Cluster::start_with_groups(3, groups.to_vec(), options).await;
     let engine = cluster.kill(3).await;
     // Each payload fills most of a snapshot part, so each transfer has several parts and the transfers overlap.
     let large = "x".repeat(200 << 10);
-    for group in &groups {
+    for group in groups {
         let replicas = [1, 2].map(|host| cluster.group_handle_on_host(host, *group));
         let has_purged = |replica: &conclave_raft::Group| replica.status().purged.is_some_and(|purged| purged > 4);
         let begun = tokio::time::Instant::now();
@@ -179,8 +193,76 @@ async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
             assert!(begun.elapsed() < crate::harness::TIMEOUT, "no purge: {:?}", cluster.statuses());
         }
     }
+    (cluster, engine)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
+    let groups: Vec<_> = (1..=4).map(GroupId).collect();
+    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, RaftOptions::for_tests()).await;
     cluster.open(3, engine).await;
     let has_all = |group| cluster.applied_payloads_of(3, group) == cluster.applied_payloads_of(1, group);
     cluster.until("all snapshots are installed", || groups.iter().copied().all(has_all)).await;
     assert!(cluster.network.calls(SNAPSHOT_PART) >= 8, "each group sent several parts");
+}
+
+/// Record of the snapshot parts that hosts have sent, whether or not the receiver accepted them.
+#[derive(Default)]
+struct SentParts {
+    count: usize,
+    /// The positions of each transfer's first to latest part among all parts, by sender and transfer id.
+    spans: BTreeMap<(ReplicaId, u64), Range<usize>>,
+    transfers_of_group: BTreeMap<GroupId, usize>,
+}
+
+impl SentParts {
+    fn record(&mut self, call: &PeerCall, part: &RaftSnapshotPart) {
+        self.spans.entry((call.from, part.transfer)).or_insert(self.count..self.count).end = self.count + 1;
+        self.count += 1;
+        *self.transfers_of_group.entry(call.group).or_default() += usize::from(part.sequence == 0);
+    }
+
+    /// Returns the highest number of transfers that one host ran at once. A transfer counts only until its latest part,
+    /// so a transfer that was refused or cancelled cannot raise the result afterwards.
+    fn peak_of_one_sender(&self) -> usize {
+        let running_at = |sender: ReplicaId, position: usize| {
+            self.spans.iter().filter(|((from, _), span)| *from == sender && span.contains(&position)).count()
+        };
+        self.spans.iter().map(|((sender, _), span)| running_at(*sender, span.start)).max().unwrap_or(0)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
+    let options = RaftOptions {
+        // Host 1 wins the first elections, and long timeouts let it keep its leaderships.
+        election_timeout_min: Duration::from_secs(1),
+        election_timeout_max: Duration::from_secs(2),
+        snapshot_bytes_per_second: 8 << 20,
+        ..RaftOptions::for_tests()
+    };
+    // Even if hosts 1 and 2 share the leaderships, one of them owes more snapshots than it may send at once.
+    let groups: Vec<_> = (1..).map(GroupId).take(2 * MAX_SNAPSHOT_SENDS + 1).collect();
+    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, options).await;
+    let sent = Arc::new(Mutex::new(SentParts::default()));
+    let recorder = sent.clone();
+    cluster.network.intercept(Some(Box::new(move |call| {
+        if call.kind != SNAPSHOT_PART {
+            return Some(call);
+        }
+        let mut part = RaftSnapshotPart::decode(call.body.clone()).expect("a snapshot part");
+        recorder.lock().record(&call, &part);
+        // Damage the last part of every transfer, so that all groups keep sending however the threads are scheduled.
+        part.checksum ^= u32::from(part.end.is_some());
+        Some(PeerCall { body: part.encode_to_vec().into(), ..call })
+    })));
+    cluster.open(3, engine).await;
+    let all_have_competed = || {
+        let sent = sent.lock();
+        let has_repeated =
+            |group: &GroupId| sent.transfers_of_group.get(group).is_some_and(|transfers| *transfers >= 2);
+        groups.iter().all(has_repeated) && sent.peak_of_one_sender() >= MAX_SNAPSHOT_SENDS
+    };
+    cluster.until("overlapping transfers, and two transfers of each group", all_have_competed).await;
+    assert_eq!(sent.lock().peak_of_one_sender(), MAX_SNAPSHOT_SENDS);
 }
