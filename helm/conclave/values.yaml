@@ -253,12 +253,25 @@ httpRoute:
     request: 0s
   annotations: {}
 
-# Allows only pods of this release to reach the hosts.
+# Three network policies, each with its own `enabled`.
 networkPolicy:
+  # Allows only pods of this release to reach the hosts.
   enabled: true
-  # Additional NetworkPolicy peers that may reach the hosts to scrape /metrics. Unless hosts serve only TLS, these
-  # peers also reach the port for node-to-node traffic.
+  # Additional NetworkPolicy peers that may scrape /metrics: of the hosts, and of the gateways if config.gateway.metrics
+  # is true. These peers also reach the main port of a host or gateway, unless that port serves only TLS.
   metricsFrom: []
+  # Allows only pods of this release and the peers in `from` to reach the gateways.
+  gateways:
+    enabled: false
+    # NetworkPolicy peers, such as the namespaces of your clients and of your ingress controller.
+    from: []
+  # Allows hosts and gateways to connect only to DNS, to each other, and to the destinations in `extraRules`.
+  egress:
+    enabled: false
+    # NetworkPolicy peers that serve DNS. If the list is empty, port 53 of every address is allowed.
+    dnsTo: []
+    # NetworkPolicy egress rules, such as for an OpenID Connect provider or an OTLP collector.
+    extraRules: []
 
 # Resources for the Prometheus Operator and Grafana. Prometheus can reach hosts only if networkPolicy.metricsFrom allows
 # it.

@@ -33,6 +33,90 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
 ---
+# Source: conclave/templates/access.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: conclave-rooms-gateway
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    app.kubernetes.io/component: gateway
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: rooms
+      app.kubernetes.io/instance: conclave
+      app.kubernetes.io/component: gateway
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: clients
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: rooms
+              app.kubernetes.io/instance: conclave
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: edge
+    - ports:
+        - port: clients
+      from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: monitoring
+---
+# Source: conclave/templates/access.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: conclave-rooms-egress
+  labels:
+    app.kubernetes.io/name: rooms
+    app.kubernetes.io/instance: conclave
+    app.kubernetes.io/version: "0.1.0-rc.1"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: conclave-0.1.0
+    example.org/cost: shared
+  annotations:
+    example.org/owner: platform
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: rooms
+      app.kubernetes.io/instance: conclave
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway]}
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+      to:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: kube-system
+    - ports:
+        - port: 7100
+        - port: 7080
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: rooms
+              app.kubernetes.io/instance: conclave
+    - ports:
+      - port: 443
+      to:
+      - ipBlock:
+          cidr: 192.0.2.0/24
+---
 # Source: conclave/templates/gateways.yaml
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -14,6 +14,10 @@ mod kit;
 mod manifest;
 #[path = "chart/monitoring.rs"]
 mod monitoring;
+#[path = "chart/network.rs"]
+mod network;
+#[path = "chart/packaging.rs"]
+mod packaging;
 #[path = "chart/rendering.rs"]
 mod rendering;
 #[path = "chart/scaling.rs"]

@@ -1,4 +1,5 @@
-//! `cargo xtask package-kubernetes`: makes the packaged chart with Helm, and the archive of the image with Docker.
+//! `cargo xtask package-kubernetes`: makes the packaged chart with Helm, and the archive of the image with Docker or
+//! Buildah.
 
 use std::fs;
 use std::path::Path;
@@ -7,34 +8,93 @@ use std::process::{Command, ExitCode, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo::Cargo;
-use crate::setup::on_path;
+use crate::setup::{Purpose, on_path};
 
 const CHART: &str = "helm/conclave";
+const DOCKERFILE: &str = "deploy/Dockerfile";
+
+/// The program that builds the image.
+enum Builder {
+    Docker,
+    Buildah,
+}
 
 /// Makes the files that the arguments ask for, and prints their paths.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let with_image = match arguments {
-        [] => true,
-        [flag] if flag == "--chart-only" => false,
-        _ => bail!("the only argument of package-kubernetes is --chart-only"),
+    let (builder, programs) = match arguments {
+        [] => (Some(Builder::Docker), vec!["docker"]),
+        [flag] if flag == "--without-docker" => (Some(Builder::Buildah), vec!["buildah", "mmdebstrap", "objcopy"]),
+        [flag] if flag == "--chart-only" => (None, Vec::new()),
+        _ => bail!("package-kubernetes takes at most one argument: --chart-only or --without-docker"),
     };
     ensure!(on_path("helm"), "there is no helm on the PATH: install Helm 3.17 or later");
-    ensure!(!with_image || on_path("docker"), "there is no docker on the PATH: install it, or pass --chart-only");
+    for program in programs {
+        ensure!(on_path(program), "there is no {program} on the PATH: install it, or pass --chart-only");
+    }
     let (root, folder) = (cargo.root(), cargo.packages());
     fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    // `Chart.yaml` has no `home`, `sources`, `maintainers` or `icon`, because the project has no public address.
     run_in(root, Command::new("helm").args(["package", CHART, "--destination"]).arg(&folder))?;
-    if with_image {
-        // The chart's default tag for the image is its `appVersion`.
-        let chart = fs::read_to_string(root.join(CHART).join("Chart.yaml"))?;
-        let version = chart.lines().find_map(|line| line.strip_prefix("appVersion: "));
-        let version = version.context("Chart.yaml has no appVersion")?.trim_matches('"');
-        let (tag, archive) = (format!("conclave:{version}"), folder.join(format!("conclave-image-{version}.tar")));
-        let build = ["build", "--file", "deploy/Dockerfile", "--tag", &tag, "--build-arg"];
-        run_in(root, Command::new("docker").args(build).arg(format!("VERSION={version}")).arg("."))?;
-        run_in(root, Command::new("docker").args(["save", &tag, "--output"]).arg(&archive))?;
-        println!("{}", archive.display());
+    let Some(builder) = builder else { return Ok(ExitCode::SUCCESS) };
+
+    // The chart's default tag for the image is its `appVersion`.
+    let chart = fs::read_to_string(root.join(CHART).join("Chart.yaml"))?;
+    let version = chart.lines().find_map(|line| line.strip_prefix("appVersion: "));
+    let version = version.context("Chart.yaml has no appVersion")?.trim_matches('"');
+    let archive = folder.join(format!("conclave-image-{version}.tar"));
+    match builder {
+        Builder::Docker => build_with_docker(root, version, &archive)
+            .context("Docker made no image; on a machine without a Docker engine, pass --without-docker")?,
+        Builder::Buildah => build_with_buildah(root, version, &archive)?,
     }
+    println!("{}", archive.display());
     Ok(ExitCode::SUCCESS)
+}
+
+fn build_with_docker(root: &Path, version: &str, archive: &Path) -> Result<()> {
+    let tag = format!("conclave:{version}");
+    let build = ["build", "--file", DOCKERFILE, "--tag", &tag, "--build-arg", &format!("VERSION={version}"), "."];
+    run_in(root, Command::new("docker").args(build))?;
+    run_in(root, Command::new("docker").args(["save", &tag, "--output"]).arg(archive))
+}
+
+/// Builds the Dockerfile's last stage without a registry of images. This machine builds the binary, and the base is a
+/// minimal Debian of this machine's release, so that the binary finds the libraries that it was linked with.
+fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> {
+    let system = fs::read_to_string("/etc/os-release").context("--without-docker needs Debian")?;
+    let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
+    let release = release.context("--without-docker needs Debian, but /etc/os-release names no release")?;
+    let binary = crate::prepared(Purpose::Build)?.build_conclave_binary()?;
+
+    let work = archive.with_extension("work");
+    if work.exists() {
+        fs::remove_dir_all(&work).with_context(|| format!("cannot delete {}", work.display()))?;
+    }
+    let context = work.join("context");
+    fs::create_dir_all(&context).with_context(|| format!("cannot make {}", context.display()))?;
+    fs::write(context.join("Dockerfile"), last_stage_on_local_base(&fs::read_to_string(root.join(DOCKERFILE))?)?)?;
+    run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(binary).arg("conclave"))?;
+    run_in(&context, Command::new("mmdebstrap").args(["--variant=minbase", release, "base.tar"]))?;
+
+    // The driver `vfs` mounts nothing, so the store can be deleted like any folder.
+    let buildah = |arguments: &[&str]| {
+        let mut command = Command::new("buildah");
+        command.args(["--storage-driver", "vfs", "--root"]).arg(work.join("store"));
+        run_in(&context, command.arg("--runroot").arg(work.join("run")).args(arguments))
+    };
+    let (tag, version) = (format!("conclave:{version}"), format!("VERSION={version}"));
+    let binary_stage = format!("--build-context=build={}", context.display());
+    buildah(&["build", "--isolation", "chroot", &binary_stage, "--build-arg", &version, "--tag", &tag, "."])?;
+    buildah(&["push", &tag, &format!("docker-archive:image.tar:{tag}")])?;
+    fs::rename(context.join("image.tar"), archive)?;
+    fs::remove_dir_all(&work).with_context(|| format!("cannot delete {}", work.display()))
+}
+
+/// Returns the last stage of a Dockerfile, with the files of `base.tar` in place of its base image.
+fn last_stage_on_local_base(dockerfile: &str) -> Result<String> {
+    let stage = dockerfile.rsplit_once("\nFROM ").and_then(|(_, stage)| stage.split_once('\n'));
+    let (_, instructions) = stage.with_context(|| format!("{DOCKERFILE} has no stage"))?;
+    Ok(format!("FROM scratch\nADD base.tar /\n{instructions}"))
 }
 
 fn run_in(folder: &Path, command: &mut Command) -> Result<()> {
@@ -42,4 +102,16 @@ fn run_in(folder: &Path, command: &mut Command) -> Result<()> {
     let status = status.with_context(|| format!("cannot run {command:?}"))?;
     ensure!(status.success(), "{command:?} failed: {status}");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recipe_for_buildah_copies_the_binary_and_needs_no_base_image() {
+        let recipe = last_stage_on_local_base(include_str!("../../../deploy/Dockerfile")).unwrap();
+        assert_eq!(recipe.lines().filter(|line| line.starts_with("FROM ")).collect::<Vec<_>>(), ["FROM scratch"]);
+        assert!(recipe.contains("COPY --from=build /conclave ") && !recipe.contains("cargo build"), "{recipe}");
+    }
 }

@@ -103,6 +103,16 @@ httpRoute:
 networkPolicy:
   metricsFrom:
     - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
+  gateways:
+    enabled: true
+    from:
+      - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: edge}}
+  egress:
+    enabled: true
+    dnsTo:
+      - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}
+    extraRules:
+      - {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 443}]}
 monitoring:
   podMonitor: {enabled: true, interval: 15s, labels: {release: prometheus}}
   prometheusRule: {enabled: true, labels: {release: prometheus}}

@@ -38,3 +38,73 @@ spec:
     {{- end }}
     {{- end }}
 {{- end }}
+{{- if dig "gateways" "enabled" false .Values.networkPolicy }}
+{{- $clients := (include "conclave.tls" . | fromJson).clients }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (include "conclave.gateway" .) "component" "gateway") | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+      app.kubernetes.io/component: gateway
+  policyTypes: [Ingress]
+  ingress:
+    - ports:
+        - port: clients
+      from:
+        {{- /* The pod of `helm test` is one of the release's pods. */}}
+        - podSelector:
+            matchLabels:
+              {{- include "conclave.release" . | nindent 14 }}
+        {{- with .Values.networkPolicy.gateways.from }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
+    {{- if and .Values.config.gateway.metrics .Values.networkPolicy.metricsFrom }}
+    - ports:
+        {{- if not $clients.only }}
+        - port: clients
+        {{- end }}
+        {{- if $clients.enabled }}
+        - port: gateway-probes
+        {{- end }}
+      from:
+        {{- toYaml .Values.networkPolicy.metricsFrom | nindent 8 }}
+    {{- end }}
+{{- end }}
+{{- if dig "egress" "enabled" false .Values.networkPolicy }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  {{- include "conclave.metadata" (dict "root" . "name" (printf "%s-egress" (include "conclave.name" .))) | nindent 2 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "conclave.release" . | nindent 6 }}
+    {{- /* The pods of hooks and of `helm test` are not selected, so they can connect to any address. */}}
+    matchExpressions:
+      - {key: app.kubernetes.io/component, operator: In, values: [host, gateway]}
+  policyTypes: [Egress]
+  egress:
+    - ports:
+        - {port: 53, protocol: UDP}
+        - {port: 53, protocol: TCP}
+      {{- with .Values.networkPolicy.egress.dnsTo }}
+      to:
+        {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- /* Port 7080 is for client commands in a pod, such as those of the installation notes. */}}
+    - ports:
+        - port: 7100
+        - port: 7080
+      to:
+        - podSelector:
+            matchLabels:
+              {{- include "conclave.release" . | nindent 14 }}
+    {{- with .Values.networkPolicy.egress.extraRules }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+{{- end }}

@@ -55,6 +55,8 @@ fn chart_renders_when_helm_upgrade_reuses_values_of_the_first_release() -> Resul
         "hosts.sidecars",
         "hosts.founders",
         "hosts.scaling",
+        "networkPolicy.gateways",
+        "networkPolicy.egress",
         "gateways.digest",
         "gateways.sidecars",
         "gateways.service.httpAppProtocol",

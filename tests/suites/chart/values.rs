@@ -38,6 +38,8 @@ fn invalid_chart_values_are_refused_with_their_path() -> Result<()> {
         ("httpRoute.enabled=true", "/httpRoute/parentRefs"),
         ("httpRoute.timeouts={\"request\":\"1 hour\"}", "/httpRoute/timeouts/request"),
         ("monitoring.podMonitor.interval=\"often\"", "/monitoring/podMonitor/interval"),
+        ("networkPolicy.gateways.from=[{\"namespace\":\"edge\"}]", "/networkPolicy/gateways/from/0"),
+        ("networkPolicy.egress.extraRules=[{}]", "/networkPolicy/egress/extraRules/0"),
         ("monitoring.alerts=true", "/monitoring"),
         ("podSecurityContext.runAsNonRoot=false", "/podSecurityContext/runAsNonRoot"),
         ("podSecurityContext.runAsUser=0", "/podSecurityContext/runAsUser"),
@@ -64,6 +66,7 @@ fn install_notes_show_the_image_tag_and_warn_of_risky_values() -> Result<()> {
         ("hosts.count=2", "WARNING: two hosts"),
         ("hosts.founders=5", "waits for all its 5 founders"),
         ("monitoring.podMonitor.enabled=true", "networkPolicy.metricsFrom"),
+        ("networkPolicy.gateways.enabled=true", "networkPolicy.gateways.from"),
     ] {
         let notes = kit.notes(&["--set", value])?;
         ensure!(notes.contains(warning), "{value}: {notes}");

@@ -29,12 +29,13 @@ pub struct Step {
     hosts: Option<usize>,
 }
 
-pub static STEPS: [Step; 15] = [
+pub static STEPS: [Step; 16] = [
     Step { name: "image", action: load_image, hosts: None },
     Step { name: "install", action: install, hosts: Some(3) },
     Step { name: "test", action: |trial| trial.run_block("test"), hosts: Some(3) },
-    Step { name: "upgrade", action: upgrade, hosts: Some(3) },
+    Step { name: "upgrade-one-host", action: upgrade_one_host, hosts: Some(3) },
     Step { name: "rollback", action: roll_back, hosts: Some(3) },
+    Step { name: "upgrade", action: upgrade, hosts: Some(3) },
     Step { name: "scale-up", action: scale_up, hosts: Some(5) },
     Step { name: "zones", action: spread_over_zones, hosts: Some(5) },
     Step { name: "scale-down", action: scale_down, hosts: Some(3) },
@@ -93,10 +94,16 @@ impl Trial<'_> {
         self.list("nodes", "{.metadata.name}")?.pop().context("the cluster has no nodes")
     }
 
-    fn expect_tag(&self, tag: &str) -> Result<()> {
-        let images = self.list("statefulsets,deployments", "{.spec.template.spec.containers[0].image}")?;
-        ensure!(images == vec![format!("localhost/conclave:{tag}"); 2], "the images are {images:?}, not {tag}");
-        Ok(())
+    /// Waits until the pods of the three hosts, in order, and the Deployment of the gateways have these image tags.
+    fn expect_tags(&self, hosts: [&str; 3], gateways: &str) -> Result<()> {
+        let expected: Vec<String> =
+            hosts.into_iter().chain([gateways]).map(|tag| format!("localhost/conclave:{tag}")).collect();
+        eventually(|| {
+            let mut images = self.list(HOST_PODS, "{.spec.containers[0].image}")?;
+            images.extend(self.list("deployments", "{.spec.template.spec.containers[0].image}")?);
+            ensure!(images == expected, "the images are {images:?}, not {expected:?}");
+            Ok(())
+        })
     }
 
     /// Runs `change`, and fails if it restarts a gateway or one of the first three hosts.
@@ -133,14 +140,20 @@ fn install(trial: &Trial) -> Result<()> {
     health::create_rooms(trial.cluster)
 }
 
-fn upgrade(trial: &Trial) -> Result<()> {
-    trial.run_block("upgrade")?;
-    trial.expect_tag(NEW_TAG)
+fn upgrade_one_host(trial: &Trial) -> Result<()> {
+    trial.run_block("upgrade-one-host")?;
+    trial.expect_tags([OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)
 }
 
 fn roll_back(trial: &Trial) -> Result<()> {
     trial.run_block("rollback")?;
-    trial.expect_tag(OLD_TAG)
+    trial.expect_tags([OLD_TAG; 3], OLD_TAG)
+}
+
+fn upgrade(trial: &Trial) -> Result<()> {
+    upgrade_one_host(trial)?;
+    trial.run_block("finish-upgrade")?;
+    trial.expect_tags([NEW_TAG; 3], NEW_TAG)
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {
@@ -189,10 +202,23 @@ fn roll_back_the_count(trial: &Trial) -> Result<()> {
     })
 }
 
+/// Adds a fourth host, stops it without a drain, brings it back, and then removes it with a drain.
 fn scale_with_kubectl(trial: &Trial) -> Result<()> {
     trial.run_block("kubectl-add-host")?;
     health::wait_until_whole(trial.cluster, 4)?;
     health::read_and_write(trial.cluster)?;
+
+    trial.cluster.run(&format!("{KUBECTL} scale statefulset conclave-host --replicas=3"))?;
+    eventually(|| {
+        let pods = trial.list(HOST_PODS, "{.metadata.name}")?;
+        ensure!(pods.len() == 3, "the fourth host has not stopped: {pods:?}");
+        Ok(())
+    })?;
+    // The shards of the stopped host must serve with their two other replicas.
+    health::read_and_write(trial.cluster)?;
+    trial.cluster.run(&format!("{KUBECTL} scale statefulset conclave-host --replicas=4"))?;
+    health::wait_until_whole(trial.cluster, 4)?;
+
     trial.run_block("kubectl-remove-host")
 }
 
