@@ -4,10 +4,14 @@
 mod drawing;
 #[path = "telemetry/faults.rs"]
 mod faults;
+#[path = "telemetry/monitored.rs"]
+mod monitored;
 #[path = "telemetry/prometheus.rs"]
 mod prometheus;
 #[path = "telemetry/rules.rs"]
 mod rules;
+#[path = "telemetry/store_faults.rs"]
+mod store_faults;
 
 use std::collections::BTreeMap;
 use std::io::Write;

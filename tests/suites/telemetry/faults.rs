@@ -1,21 +1,17 @@
-//! Causes real faults in a cluster that a real Prometheus scrapes, and waits for the alerts that they must trigger.
+//! Kills hosts and gateways of a cluster that a real Prometheus scrapes, and waits for the alerts that must follow.
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use conclave_client::Client;
-use conclave_proto::v1::{NewItem, SendItemsRequest};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::Cluster;
-use conclave_workload::patience::eventually;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 
-use crate::prometheus::{self, Prometheus};
-use crate::{QUEUE, rules};
+use crate::monitored::{MonitoredCluster, write_continuously};
+use crate::{prometheus, rules};
 
 const SHARDS: u16 = 4;
 /// Alerts that end when all hosts are back.
@@ -29,12 +25,6 @@ const OUTAGE: [&str; 5] = [
 /// Lets gateways serve metrics, and lets the cluster mark a silent host as lost within seconds.
 const ENVIRONMENT: [(&str, &str); 2] = [("CONCLAVE_GATEWAY_METRICS", "true"), ("CONCLAVE_CLUSTER_REPLACE_AFTER", "3s")];
 
-/// Returns the rules without their `for`, and with seconds in place of the windows that delay an alert by minutes.
-fn shortened(rules: &str) -> String {
-    let lines: Vec<&str> = rules.lines().filter(|line| !line.trim_start().starts_with("for: ")).collect();
-    lines.join("\n").replace("[1m]", "[2s]").replace("[2m]", "[5s]").replace("[3m]", "[2s]")
-}
-
 /// Returns the metric selectors of a rule file, such as `up{job=~"conclave.*"}`. Every selector there names the job.
 fn selectors(rules: &str) -> BTreeSet<&str> {
     let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_:".contains(letter);
@@ -45,50 +35,7 @@ fn selectors(rules: &str) -> BTreeSet<&str> {
     rules.match_indices("{job=~").filter_map(selector).collect()
 }
 
-/// Starts a write every 100 ms, without waiting for the earlier writes, whose outcome does not matter.
-async fn write_continuously(client: Client) {
-    let (mut ticks, mut writes) = (tokio::time::interval(Duration::from_millis(100)), JoinSet::new());
-    loop {
-        ticks.tick().await;
-        let (client, items) = (client.clone(), vec![NewItem { body: "a".into(), ..Default::default() }]);
-        let request = SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() };
-        writes.spawn(async move { client.send_items(request).await.is_ok() });
-    }
-}
-
-/// A cluster, the Prometheus that scrapes it, and the alerts that faults have triggered so far.
-struct MonitoredCluster {
-    cluster: Cluster,
-    prometheus: Prometheus,
-    triggered: BTreeSet<&'static str>,
-}
-
 impl MonitoredCluster {
-    async fn wait_for_data(&self, query: &str) -> Result<()> {
-        eventually(query, || async {
-            ensure!(!self.prometheus.series(query).await?.is_empty(), "the query has no data");
-            Ok(())
-        })
-        .await
-    }
-
-    async fn wait_until_firing(&mut self, alert: &'static str) -> Result<()> {
-        self.wait_for_data(&format!(r#"ALERTS{{alertname="{alert}", alertstate="firing"}}"#)).await?;
-        self.triggered.insert(alert);
-        Ok(())
-    }
-
-    /// Waits until no alert fires whose name matches one of the regular expressions.
-    async fn wait_until_silent(&self, alerts: &[&str]) -> Result<()> {
-        let query = format!(r#"ALERTS{{alertname=~"{}"}}"#, alerts.join("|"));
-        eventually("the end of alerts", || async {
-            let firing = self.prometheus.series(&query).await?;
-            ensure!(firing.is_empty(), "these alerts fire: {firing:?}");
-            Ok(())
-        })
-        .await
-    }
-
     /// Opens connections to the gateway, and lowers its limit of open files to a little more than it then has open.
     async fn use_up_file_descriptors(&self) -> Result<Vec<TcpStream>> {
         const CONNECTIONS: usize = 100;
@@ -133,15 +80,13 @@ impl MonitoredCluster {
         let start = format!(r#"process_start_time_seconds{{instance="{}"}}"#, self.cluster.gateway_address());
         while self.prometheus.series(&format!("changes({start}[1h]) > 3")).await?.is_empty() {
             self.cluster.restart_gateway()?;
-            let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
-            self.wait_for_data(&format!("timestamp({start}) > {now}")).await?;
+            self.wait_for_new_sample(&start).await?;
         }
         self.wait_until_firing("ConclaveProcessRestarting").await
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[expect(clippy::print_stdout, reason = "the test reports which alerts it triggers")]
 async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> {
     if !prometheus::is_installed("real_faults_trigger_alerts_and_every_selector_has_data") {
         return Ok(());
@@ -152,17 +97,14 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         let second_gateway = cluster.start_extra_gateway_with_flags(&["--metrics".to_owned()])?;
         let mut targets = cluster.host_addresses().to_vec();
         targets.extend([cluster.gateway_address().to_owned(), second_gateway.address.replace("http://", "")]);
-        let file = cluster.folder().join("rules.yaml");
-        fs::write(&file, shortened(&rules))?;
-        let prometheus = Prometheus::start(cluster.folder(), &targets, &[&file])?;
+        let mut monitored = MonitoredCluster::start(cluster, &targets)?;
         let mut load = JoinSet::new();
-        load.spawn(write_continuously(cluster.client_with_room("worker", "lab").await?));
-        let mut monitored = MonitoredCluster { cluster, prometheus, triggered: BTreeSet::new() };
+        load.spawn(write_continuously(monitored.cluster.client_with_room("worker", "lab").await?));
         let healthy = format!("sum(up) == 5 and on () job:conclave_shards:count == {SHARDS}");
         monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
         // The disk of the test's machine may really be slow.
-        let names = || rules::alerts(&rules).into_iter().map(|(name, _)| name);
-        monitored.wait_until_silent(&names().filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>()).await?;
+        let names = rules::alerts(&rules).into_iter().map(|(name, _)| name);
+        monitored.wait_until_silent(&names.filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>()).await?;
 
         drop(second_gateway);
         let connections = monitored.use_up_file_descriptors().await?;
@@ -183,8 +125,6 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         for selector in selectors(&rules) {
             monitored.wait_for_data(&format!("last_over_time({selector}[10m])")).await?;
         }
-        let (real, others): (Vec<_>, Vec<_>) = names().partition(|name| monitored.triggered.contains(name));
-        println!("triggered by a real fault: {}\ntriggered only in promtool: {}", real.join(", "), others.join(", "));
         Ok(())
     })
     .await

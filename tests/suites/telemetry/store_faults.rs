@@ -1,0 +1,205 @@
+//! Triggers the alerts about a host's store and replicas by real faults. Each test starts with one host and one shard.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use conclave_client::Client;
+use conclave_proto::v1::{NewItem, SendItemsRequest};
+use conclave_tests::claims::within;
+use conclave_tests::cluster::{Cluster, faults_binary};
+use conclave_types::ShardId;
+use conclave_workload::dice::Dice;
+use conclave_workload::patience::{POLL, eventually};
+use futures::future::try_join_all;
+use rustix::fs::{CWD, Mode, mkfifoat};
+use rustix::io::Errno;
+use tokio::task::JoinSet;
+use tokio::time::interval;
+
+use crate::monitored::{MonitoredCluster, write_continuously};
+use crate::{QUEUE, prometheus, receive};
+
+/// Size of a large item, a little below the limit.
+const LARGE_ITEM_BYTES: usize = 250 << 10;
+/// Number of clients that send large items at the same time.
+const SENDERS: usize = 16;
+
+/// Lets Prometheus scrape the cluster's hosts, and runs `test` with a client whose room exists.
+async fn monitor(cluster: Cluster, test: impl AsyncFnOnce(&mut MonitoredCluster, Client) -> Result<()>) -> Result<()> {
+    let targets = cluster.host_addresses().to_vec();
+    let mut monitored = MonitoredCluster::start(cluster, &targets)?;
+    let tested = within(async {
+        let client = monitored.cluster.client_with_room("worker", "lab").await?;
+        test(&mut monitored, client).await
+    })
+    .await;
+    tested.map_err(|error| error.context(monitored.cluster.last_lines(30)))
+}
+
+async fn send(client: &Client, body: Bytes) -> Result<()> {
+    let items = vec![NewItem { body, ..Default::default() }];
+    client.send_items(SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() }).await?;
+    Ok(())
+}
+
+fn large_incompressible_body() -> Bytes {
+    let mut dice = Dice::new(1);
+    (0..LARGE_ITEM_BYTES).map(|_| dice.roll(256) as u8).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts() -> Result<()> {
+    if !prometheus::is_installed("repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts") {
+        return Ok(());
+    }
+    monitor(Cluster::start_with_binary(1, 1, faults_binary()?)?, async |monitored, client| {
+        // From the host's next start, each sync takes 300 ms longer while this file exists.
+        let switch = monitored.cluster.folder().join("slow");
+        let point = format!("log-synced:300:{}", switch.display());
+        monitored.cluster.set_host_environment(0, "CONCLAVE_SLOW_POINT", Some(&point));
+
+        monitored.wait_for_data("conclave_replica_leading == 1").await?;
+        while monitored.prometheus.series("changes(conclave_replica_term[10m]) > 4").await?.is_empty() {
+            monitored.cluster.kill_host(0)?;
+            monitored.cluster.start_host(0)?;
+            monitored.wait_for_new_sample("conclave_replica_term").await?;
+            monitored.wait_for_data("conclave_replica_leading == 1").await?;
+        }
+        monitored.wait_until_firing("ConclaveElectionsFrequent").await?;
+
+        fs::write(&switch, "")?;
+        let mut load = JoinSet::new();
+        load.spawn(write_continuously(client));
+        monitored.wait_until_firing("ConclaveDiskSlow").await
+    })
+    .await
+}
+
+/// Makes every flush of a running store hang, like a disk that no longer answers when a file is created. Puts a named
+/// pipe in the place of each of the next table files: opening a pipe for writing blocks until the pipe has a reader.
+fn make_flushes_hang(store: &Path) -> Result<()> {
+    for number in 1..=200 {
+        match mkfifoat(CWD, store.join(format!("{number:06}.sst")), Mode::RUSR | Mode::WUSR) {
+            Ok(()) | Err(Errno::EXIST) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(())
+}
+
+/// Sends one item after the other, and goes on when the host refuses an item.
+async fn send_continuously(client: Client, body: Bytes) {
+    let mut ticks = interval(POLL);
+    loop {
+        ticks.tick().await;
+        let _ = send(&client, body.clone()).await;
+    }
+}
+
+/// The host slows writes when 192 MiB are not flushed, and refuses large items from about 320 MiB. Each item counts
+/// twice, because both the log and the queue hold it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes() -> Result<()> {
+    if !prometheus::is_installed("hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes") {
+        return Ok(());
+    }
+    monitor(Cluster::start(1, 1).await?, async |monitored, client| {
+        let body = large_incompressible_body();
+        send(&client, body.clone()).await?;
+        make_flushes_hang(&monitored.cluster.data_folder(0).join("store"))?;
+        let mut load = JoinSet::new();
+        for _ in 0..SENDERS {
+            load.spawn(send_continuously(client.clone(), body.clone()));
+        }
+        monitored.wait_until_firing("ConclaveWritesSlowed").await?;
+        monitored.wait_until_firing("ConclaveWritesRefused").await
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()> {
+    if !prometheus::is_installed("slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves") {
+        return Ok(());
+    }
+    // The short log makes a new replica start from a snapshot. Copying the snapshot takes a minute at this rate.
+    const ITEMS: usize = 256;
+    let slow_copies = [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
+    monitor(Cluster::start_with(1, 1, &slow_copies).await?, async |monitored, client| {
+        let body = large_incompressible_body();
+        for _ in 0..ITEMS / SENDERS {
+            try_join_all((0..SENDERS).map(|_| send(&client, body.clone()))).await?;
+        }
+        monitored.cluster.wait_for_latest_feature_level().await?;
+        // With three hosts, the cluster raises its replication to 3 and begins to copy the shard.
+        for _ in 0..2 {
+            monitored.cluster.add_host(&[]).await?;
+        }
+        monitored.wait_until_firing("ConclaveMovesStuck").await?;
+        // The shortened rule also fires at the start of a quick move, so require the alert in five evaluations.
+        monitored.wait_for_data(r#"count_over_time(ALERTS{alertname="ConclaveMovesStuck"}[1m]) >= 5"#).await?;
+        eventually("the step that the runbook names", || async {
+            let moves = monitored.cluster.moves().await?;
+            ensure!(moves.iter().any(|record| record["group"] == 0 && record["step"] == "copying"), "{moves:?}");
+            Ok(())
+        })
+        .await
+    })
+    .await
+}
+
+/// Corrupts the packs (records that track a batch of queue items) in the write-ahead log of a killed host, and returns
+/// their number. The log's checksums still match, as if a bug or bad memory had changed the packs before the write. A
+/// wrong checksum would make the host replace its whole store instead of stopping one replica.
+fn corrupt_packs(store: &Path) -> Result<usize> {
+    /// The polynomial of CRC-32C. Flipping these bits anywhere in a record keeps the record's checksum.
+    const FLIPPED_BITS: [u8; 5] = [0xf1, 0x76, 0xec, 0x05, 0x01];
+    let [high, low] = ShardId(0).group().0.to_be_bytes();
+    // A put in a RocksDB batch is: 5, column family, key length, key, value length, value. A pack's key is: Raft group,
+    // key class 2, hash slot (2 bytes), room number (8 bytes), record type 0x3e, and more.
+    let is_put_of_pack = |put: &[u8]| put[0] == 5 && put[3..6] == [high, low, 2] && put[16] == 0x3e;
+    let mut corrupted = 0;
+    for file in (0..3).map(|number| store.join(format!("WAL-{number}"))).filter(|file| file.exists()) {
+        let mut log = fs::read(&file)?;
+        let puts = log.windows(17).enumerate().filter(|(_, put)| is_put_of_pack(put));
+        let values: Vec<usize> = puts.map(|(start, put)| start + 3 + usize::from(put[2]) + 1).collect();
+        for value in values {
+            log.iter_mut().skip(value).zip(FLIPPED_BITS).for_each(|(byte, bits)| *byte ^= bits);
+            corrupted += 1;
+        }
+        fs::write(&file, log)?;
+    }
+    Ok(corrupted)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn corrupt_record_triggers_the_alert_for_a_stopped_replica() -> Result<()> {
+    if !prometheus::is_installed("corrupt_record_triggers_the_alert_for_a_stopped_replica") {
+        return Ok(());
+    }
+    monitor(Cluster::start(1, 1).await?, async |monitored, client| {
+        // The sync of the second item's log entry also writes the first item's pack to the disk.
+        send(&client, "first".into()).await?;
+        send(&client, "second".into()).await?;
+        monitored.cluster.kill_host(0)?;
+        ensure!(corrupt_packs(&monitored.cluster.data_folder(0).join("store"))? > 0, "the log holds no pack");
+        monitored.cluster.start_host(0)?;
+
+        // The replica reads the pack for a delivery. Calls fail while the host starts, and once the replica stops.
+        let mut receiver = JoinSet::new();
+        receiver.spawn(async move {
+            let mut ticks = interval(Duration::from_millis(200));
+            while client.receive_items(receive(1)).await.is_err() {
+                ticks.tick().await;
+            }
+        });
+        monitored.wait_until_firing("ConclaveReplicaStopped").await?;
+        let record = monitored.cluster.host_record(0).await?;
+        ensure!(record["state"].as_str().is_some_and(|state| state.starts_with("shard 0: ")), "{record}");
+        Ok(())
+    })
+    .await
+}
