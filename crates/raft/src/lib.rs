@@ -17,6 +17,7 @@ pub mod state_machine;
 mod apply;
 mod apply_lane;
 mod commit_notice;
+mod first_append;
 mod group_log;
 mod handler;
 mod keys;

@@ -28,6 +28,7 @@ use openraft::raft::{
 use prost::Message;
 
 use crate::commit_notice;
+use crate::first_append::append_of_last_entry;
 use crate::group::CallGate;
 use crate::group_log::GroupLog;
 use crate::node::Shared;
@@ -59,6 +60,8 @@ pub(crate) struct Peer {
     to: ReplicaId,
     address: PeerAddress,
     appends: Appends,
+    /// True once the peer has answered an append of this client.
+    has_answered: bool,
 }
 
 /// Says whether a client for one peer sends appends with log entries, or only heartbeats.
@@ -78,6 +81,7 @@ impl Peers {
             to: ReplicaId(target),
             address: address.clone(),
             appends,
+            has_answered: false,
         }
     }
 }
@@ -177,7 +181,7 @@ impl Peer {
                 None => self.node.options.snapshot_part_timeout,
             };
             // Count the first part against the rate limit only once the peer has accepted it. A peer that is receiving
-            // another snapshot may reject the first part, and repeated attempts would use up the rate limit.
+            // other snapshots may reject the first part, and repeated attempts would use up the rate limit.
             let (is_first, bytes) = (part.sequence == 0, part.pairs.len());
             if !is_first {
                 self.node.snapshot_pace.take(bytes).await;
@@ -227,18 +231,17 @@ impl RaftNetworkV2<Raft> for Peer {
         request: AppendEntriesRequest<Raft>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
-        let (lane, deadline) = match self.appends {
-            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels it.
-            Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
-            Appends::Entries => (Lane::Data, self.node.options.append_timeout),
-        };
-        let request = wire::append_to_wire(request, self.log.held_by_all());
-        let answer = self.call(lane, kind::APPEND, request, deadline).await;
-        let answer = answer.and_then(|answer| Ok(wire::append_response_from_wire(answer)?));
-        match (answer, self.appends) {
-            (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(AppendEntriesResponse::Success),
-            (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),
+        let shortcut = if self.has_answered { None } else { append_of_last_entry(&self.log, &request) };
+        if let Some(shortcut) = shortcut {
+            let last = shortcut.entries.last().map(|entry| entry.log_id);
+            match self.send_append(shortcut, &option).await? {
+                AppendEntriesResponse::Success => return Ok(AppendEntriesResponse::PartialSuccess(last)),
+                higher @ AppendEntriesResponse::HigherVote(_) => return Ok(higher),
+                // The follower lacks entries, so openraft's search goes on.
+                AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
+            }
         }
+        self.send_append(request, &option).await
     }
 
     fn stream_append<'s, S>(
@@ -306,6 +309,26 @@ impl RaftNetworkV2<Raft> for Peer {
 }
 
 impl Peer {
+    async fn send_append(
+        &mut self,
+        request: AppendEntriesRequest<Raft>,
+        option: &RPCOption,
+    ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
+        let (lane, deadline) = match self.appends {
+            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels it.
+            Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
+            Appends::Entries => (Lane::Data, self.node.options.append_timeout),
+        };
+        let request = wire::append_to_wire(request, self.log.held_by_all());
+        let answer = self.call(lane, kind::APPEND, request, deadline).await;
+        let answer = answer.and_then(|answer| Ok(wire::append_response_from_wire(answer)?));
+        self.has_answered |= answer.is_ok();
+        match (answer, self.appends) {
+            (Err(_), Appends::Entries) if planted(Bug::AcknowledgeBeforeQuorum) => Ok(AppendEntriesResponse::Success),
+            (answer, _) => answer.map_err(|error| self.to_openraft_rpc_error(RPCTypes::AppendEntries, error)),
+        }
+    }
+
     async fn send_vote_request(
         &self,
         kind: u32,

@@ -1,12 +1,16 @@
 //! Tests elections, leadership transfers, and the guarantees during a change of leader.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use conclave_proto::internal::v1::RaftAppendRequest;
 use conclave_raft::{
     InitializeGroupError, Leadership, LeadershipTransferError, ProposeError, RaftOptions, ReadBarrierError,
 };
 use conclave_types::ReplicaId;
 use futures::FutureExt;
+use prost::Message;
 use tokio::time::Instant;
 
 use crate::harness::{Cluster, TIMEOUT, peer, propose};
@@ -36,6 +40,39 @@ async fn leadership_transfer_is_faster_than_an_election() {
     assert!(took < Duration::from_millis(500), "took {took:?}");
     let (after, _) = cluster.wait_for_leader_among(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_leader_does_not_search_the_log_of_a_follower_that_has_all_entries() {
+    const APPEND: u32 = 1;
+    let cluster = Cluster::start(3, RaftOptions::default()).await;
+    let mut last = 0;
+    for _ in 0..200 {
+        last = cluster.propose("old").await;
+    }
+    for replica in 1..=3 {
+        cluster.applied(replica, last).await;
+    }
+    let (before, _) = cluster.leader().await;
+    let oldest_probed = Arc::new(AtomicU64::new(u64::MAX));
+    let seen = oldest_probed.clone();
+    cluster.network.intercept(Some(Box::new(move |call| {
+        if call.kind == APPEND && call.from != ReplicaId(before) {
+            let append = RaftAppendRequest::decode(call.body.clone()).expect("an append");
+            if let Some(previous) = append.previous.filter(|_| !append.entries.is_empty()) {
+                seen.fetch_min(previous.index, Ordering::SeqCst);
+            }
+        }
+        Some(call)
+    })));
+    let target = cluster.group(before).transfer_leader().await.expect("followers have the whole log");
+    let (after, _) = cluster.wait_for_leader_among(&[target.0]).await;
+    let first = propose(&cluster.group(after), "new").await.expect("the new leader accepts");
+    for replica in 1..=3 {
+        cluster.applied(replica, first).await;
+    }
+    let oldest = oldest_probed.load(Ordering::SeqCst);
+    assert!((last - 1..first).contains(&oldest), "the log ended at {last}, and an append followed entry {oldest}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
