@@ -21,7 +21,7 @@ use crate::bench::{HOSTS, SHARDS};
 use crate::flags::parse_numbers;
 use crate::host_status::HostStatusClient;
 use crate::load::incompressible_bytes;
-use crate::report::Row;
+use crate::report::{Row, Target};
 use crate::writers::{GATEWAY_METRICS, Writers};
 
 const MIB: f64 = (1 << 20) as f64;
@@ -108,16 +108,16 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     let counters = HostStatusClient::of(cluster.host_address(host))?.read().await?;
     let sst_mib = counters.families.values().map(|family| family.table_bytes).sum::<u64>() as f64 / MIB;
     let config = format!("rooms={},shards={SHARDS},rate={}MiB/s", options.rooms, options.copy_mib_per_second);
-    let senders = HOSTS - 1;
-    let needed = options.seconds_for_one_sender() / senders as f64;
+    let needed = options.seconds_for_one_sender();
     let mut rows = vec![
         Row::new("time until full redundancy", &config, seconds, "s")
             .detail(format!("the first replica was a voter after {:.1} s", first_voter.as_secs_f64())),
         Row::new("size of the items", &config, options.stored_mib(), "MiB")
             .detail(format!("the rebuilt host has {sst_mib:.0} MiB of SST files")),
-        Row::new("time that the copy rate needs", &config, needed, "s").detail(format!("{senders} hosts send")),
+        Row::new("time that the copy rate needs", &config, needed, "s").detail("size of the items / rate"),
         Row::new("ratio of the two times", &config, seconds / needed, "ratio")
-            .detail(format!("{:.2} at the rate of one sending host", seconds / options.seconds_for_one_sender())),
+            .detail(format!("{} hosts send, each at up to that rate", HOSTS - 1))
+            .target(Target::AtMost(1.0)),
     ];
     rows.extend(outcome.rows(&config));
     Ok(rows)

@@ -187,7 +187,7 @@ impl Replica {
         let part = ReceivedSnapshotPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
         if part.sequence == 0 {
-            self.wait_while_other_snapshot_arrives(transfer, idle_limit).await;
+            self.wait_for_room_for_snapshot(transfer, idle_limit).await;
         }
         self.wait_while_store_is_overloaded(idle_limit).await?;
         // Check after the waits. A transfer that cannot finish would keep other snapshots out until `idle_limit`.
@@ -217,12 +217,11 @@ impl Replica {
         }
     }
 
-    /// Delays the first part of a snapshot for a limited time while this node receives another snapshot. The next
-    /// transfer then begins as soon as the present one ends, and its sender need not send the part again and again.
-    async fn wait_while_other_snapshot_arrives(&self, transfer: Transfer, idle_limit: Duration) {
+    /// Delays the first part of a snapshot for a limited time while this node receives other snapshots. The next
+    /// transfer then begins as soon as one of those ends, and its sender need not send the part again and again.
+    async fn wait_for_room_for_snapshot(&self, transfer: Transfer, idle_limit: Duration) {
         let deadline = Instant::now() + MAX_SNAPSHOT_TURN_WAIT.min(idle_limit / 4);
-        let is_busy =
-            || self.node.incoming.lock().is_receiving_snapshot_for_other_replica(transfer, Instant::now(), idle_limit);
+        let is_busy = || self.node.incoming.lock().is_full_for(transfer, Instant::now(), idle_limit);
         while is_busy() && Instant::now() < deadline {
             sleep(SNAPSHOT_TURN_POLL_INTERVAL).await;
         }

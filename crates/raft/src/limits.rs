@@ -25,6 +25,8 @@ pub const MAX_APPLY_BYTES: usize = 4 << 20;
 /// Maximum number of snapshots that a node sends at once. Each transfer keeps the engine from deleting old data, and
 /// competes with log replication.
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
+/// Maximum number of snapshots that a node receives at once. With only one, no data would flow between two transfers.
+pub const MAX_SNAPSHOT_RECEIVES: usize = 2;
 /// Maximum number of concurrent appends per group. Further appends are rejected as busy, so that a slow group does not
 /// block other groups.
 pub const MAX_CONCURRENT_APPENDS: usize = 64;

@@ -12,7 +12,7 @@ use crate::table::{Move, NodeState, Replica};
 
 /// Maximum number of moves in the whole cluster. Each move copies a replica, which takes disk and network from clients.
 pub(super) const MAX_MOVES: usize = 8;
-/// Maximum number of moves to one host. A host receives one snapshot at a time; the second move keeps it busy.
+/// Maximum number of moves to one host. A host receives no more snapshots than that at a time.
 pub(super) const MAX_MOVES_PER_TARGET: usize = 2;
 /// Time without an answer after which a move no longer waits for a host. A restart of the host usually takes less.
 pub(super) const TARGET_TIMEOUT: Duration = Duration::from_secs(30);

@@ -1,8 +1,10 @@
 //! Receives a snapshot: stages its parts as they arrive, and verifies the whole.
 //!
-//! A node receives one snapshot at a time. Other senders get `Busy` until the current transfer ends or has been idle
-//! for too long. An incomplete transfer leaves no data behind, whether it is dropped or interrupted by a crash.
+//! A node receives a limited number of snapshots at a time. Other senders get `Busy` until a transfer ends or has been
+//! idle for too long. An incomplete transfer leaves no data behind, whether it is dropped or interrupted by a crash.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +17,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::{HASH_SEED, Malformed, Pairs, ReceivedSnapshotMeta, SnapshotState};
 use crate::keys;
+use crate::limits::MAX_SNAPSHOT_RECEIVES;
 use crate::types::SnapshotMeta;
 
 /// Identifies the snapshot transfer that a part belongs to.
@@ -47,16 +50,16 @@ pub(crate) enum SnapshotPartOutcome {
     Complete(SnapshotMeta, SnapshotState),
     /// The snapshot transfer failed. The sender may start a new transfer.
     Restart(&'static str),
-    /// This node is already receiving another snapshot.
+    /// This node is already receiving as many snapshots as it may.
     Busy,
     /// The store failed to write the snapshot part to the staging area.
     Failed(EngineError),
 }
 
-/// Holds the single snapshot transfer that a node is receiving, if any.
+/// Holds the snapshot transfers that a node is receiving, at most one for each group.
 #[derive(Default)]
 pub(crate) struct Incoming {
-    present: Option<PartialSnapshot>,
+    present: BTreeMap<GroupId, PartialSnapshot>,
 }
 
 struct PartialSnapshot {
@@ -110,18 +113,19 @@ impl Incoming {
     ) -> SnapshotPartOutcome {
         let now = Instant::now();
         if part.sequence == 0 {
-            if self.is_receiving_snapshot_for_other_replica(transfer, now, idle_limit) {
+            if self.is_full_for(transfer, now, idle_limit) {
                 return SnapshotPartOutcome::Busy;
             }
-            // Drop the previous staging area before creating a new one.
-            self.present = None;
+            // Drop the group's previous staging area, and any idle one, before creating a new one.
+            self.present.retain(|group, other| *group != transfer.group && !other.is_idle(now, idle_limit));
             match PartialSnapshot::begin(engine, transfer, now) {
-                Ok(gathering) => self.present = Some(gathering),
+                Ok(gathering) => drop(self.present.insert(transfer.group, gathering)),
                 Err(error) => return SnapshotPartOutcome::Failed(error),
             }
         }
-        let Some(mut gathering) = self.present.take_if(|present| present.transfer == transfer) else {
-            return SnapshotPartOutcome::Restart("no such transfer is under way");
+        let mut gathering = match self.present.entry(transfer.group) {
+            Entry::Occupied(present) if present.get().transfer == transfer => present.remove(),
+            _ => return SnapshotPartOutcome::Restart("no such transfer is under way"),
         };
         gathering.last_part_at = now;
         if let Err(refusal) = gathering.add(&part) {
@@ -130,7 +134,7 @@ impl Incoming {
         match part.end {
             None => {
                 reached(Point::SnapshotReceiving);
-                self.present = Some(gathering);
+                self.present.insert(transfer.group, gathering);
                 SnapshotPartOutcome::Continue
             }
             Some(end) => gathering.finish(end).unwrap_or_else(SnapshotPartOutcome::from),
@@ -139,21 +143,14 @@ impl Incoming {
 
     /// Discards the partial snapshot of a group whose replica has stopped.
     pub(crate) fn forget(&mut self, group: GroupId) {
-        self.present.take_if(|present| present.transfer.group == group);
+        self.present.remove(&group);
     }
 
-    /// True if this node is already receiving a snapshot for a different replica. An active transfer to the same
-    /// replica does not count, because the new transfer replaces the active one.
-    pub(crate) fn is_receiving_snapshot_for_other_replica(
-        &self,
-        transfer: Transfer,
-        now: Instant,
-        idle_limit: Duration,
-    ) -> bool {
-        self.present.as_ref().is_some_and(|present| {
-            let same_way = (present.transfer.group, present.transfer.to) == (transfer.group, transfer.to);
-            !same_way && now.duration_since(present.last_part_at) < idle_limit
-        })
+    /// True if this node has no room for `transfer`. An active transfer to the same group does not count, because the
+    /// new transfer replaces the active one.
+    pub(crate) fn is_full_for(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
+        let others = self.present.iter().filter(|(group, _)| **group != transfer.group);
+        others.filter(|(_, other)| !other.is_idle(now, idle_limit)).count() >= MAX_SNAPSHOT_RECEIVES
     }
 }
 
@@ -168,6 +165,10 @@ impl PartialSnapshot {
             hash: Xxh3::with_seed(HASH_SEED),
             last_part_at: now,
         })
+    }
+
+    fn is_idle(&self, now: Instant, idle_limit: Duration) -> bool {
+        now.duration_since(self.last_part_at) >= idle_limit
     }
 
     fn add(&mut self, part: &ReceivedSnapshotPart) -> Result<(), Refusal> {
@@ -255,7 +256,7 @@ mod tests {
             panic!("both parts are there")
         };
         assert_eq!(found, meta());
-        assert!(incoming.present.is_none(), "nothing stays behind");
+        assert!(incoming.present.is_empty(), "nothing stays behind");
         assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 0, "nothing shows before");
         staging.install().expect("memory");
         assert_eq!(engine.scan(Family::State, keys::state(GROUP)).count(), 2);
@@ -302,18 +303,19 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn snapshot_for_a_second_group_is_refused_until_the_first_transfer_has_been_idle() {
+    async fn third_snapshot_is_refused_until_another_transfer_has_been_idle() {
         let (engine, mut incoming) = (engine(), Incoming::default());
-        let [first, _] = parts();
-        incoming.take(&engine, transfer(1), first, IDLE);
-        let other = Transfer { group: GroupId(4), ..transfer(1) };
-        let [first, _] = parts();
-        assert!(matches!(incoming.take(&engine, other, first, IDLE), SnapshotPartOutcome::Busy));
-        tokio::time::advance(IDLE).await;
-        let [first, _] = parts();
-        let taken = incoming.take(&engine, other, first, IDLE);
-        assert!(matches!(taken, SnapshotPartOutcome::Restart(_)), "it is let in, and its keys are looked at");
-        assert!(incoming.present.is_none());
+        let mut begin = |group| {
+            let empty = ReceivedSnapshotPart { sequence: 0, checksum: 0, pairs: Bytes::new(), end: None };
+            let taken = incoming.take(&engine, Transfer { group: GroupId(group), ..transfer(1) }, empty, IDLE);
+            matches!(taken, SnapshotPartOutcome::Continue)
+        };
+        assert!(begin(3));
+        tokio::time::advance(IDLE / 2).await;
+        assert_eq!([begin(4), begin(5), begin(4)], [true, false, true]);
+        tokio::time::advance(IDLE / 2).await;
+        assert_eq!([begin(5), begin(6)], [true, false]);
+        assert!(incoming.present.keys().eq(&[GroupId(4), GroupId(5)]), "the idle transfer is dropped");
     }
 
     #[tokio::test]
@@ -322,7 +324,7 @@ mod tests {
         let [first, second] = parts();
         incoming.take(&engine, transfer(1), first, IDLE);
         incoming.forget(GroupId(4));
-        assert!(incoming.present.is_some());
+        assert_eq!(incoming.present.len(), 1);
         incoming.forget(GROUP);
         assert!(matches!(incoming.take(&engine, transfer(1), second, IDLE), SnapshotPartOutcome::Restart(_)));
     }

@@ -130,7 +130,7 @@ async fn restarted_host_catches_up_in_several_groups_by_snapshot() {
     for (number, group) in groups.iter().enumerate() {
         cluster.until("a leader", || leader_of(&cluster, *group).is_some()).await;
         let leader = cluster.group_handle_on_host(leader_of(&cluster, *group).expect("just seen"), *group);
-        // Give the groups very different snapshot sizes. When host 3 restarts, it accepts only one snapshot at a time,
+        // Give the groups very different snapshot sizes. When host 3 restarts, it accepts only two snapshots at a time,
         // so the groups' transfers must wait for each other.
         let payload = "x".repeat(1 << (2 * number + 6));
         for _ in 0..60 {
