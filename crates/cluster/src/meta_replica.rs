@@ -45,11 +45,11 @@ fn recorded(engine: &dyn Engine) -> Result<Option<ReplicaId>, EngineError> {
     Ok(Some(ReplicaId(u64::from_be_bytes(value.as_ref().try_into().map_err(|_| foreign())?))))
 }
 
-fn record(engine: &dyn Engine, replica: ReplicaId) -> Result<(), EngineError> {
+/// Returns the write that records the id of the metadata replica.
+fn recording(replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, RECORD, replica.0.to_be_bytes());
-    engine.write(batch)?;
-    engine.sync()
+    batch
 }
 
 /// Opens a metadata replica, which publishes its tables to `table`.
@@ -95,7 +95,7 @@ impl Keeper {
             }
             self.endpoint.group.write().take();
             group.shutdown().await;
-            retired::erase(&*self.engine, &self.raft, GroupId::META, replica).await?;
+            retired::erase(&self.raft, GroupId::META, replica).await?;
         }
     }
 
@@ -116,7 +116,7 @@ impl Keeper {
     }
 
     async fn adopt(&self, replica: ReplicaId) -> Result<Group, StartError> {
-        record(&*self.engine, replica)?;
+        self.raft.write_durably(recording(replica)).await?;
         let group = open(replica, &self.raft, self.engine.clone(), self.table.clone()).await?;
         tracing::info!(replica = replica.0, store = self.store, "a new replica of the metadata group is rebuilt here");
         *self.endpoint.group.write() = Some(group.clone());
@@ -176,11 +176,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recorded_meta_replica_id_survives_a_crash() {
+    fn recorded_meta_replica_id_is_read_back() {
         let engine = MemoryEngine::new();
         assert_eq!(recorded(&engine).expect("readable"), None);
-        record(&engine, ReplicaId(1_012)).expect("recorded");
-        engine.crash();
+        engine.write(recording(ReplicaId(1_012))).expect("recorded");
         assert_eq!(recorded(&engine).expect("readable"), Some(ReplicaId(1_012)));
     }
 }

@@ -20,14 +20,9 @@ pub fn was_erased(engine: &dyn Engine, group: GroupId, replica: ReplicaId) -> Re
 }
 
 /// Erases a stopped replica. If the host crashes in between, its next start finishes the work.
-pub async fn erase(
-    engine: &dyn Engine,
-    raft: &RaftNode,
-    group: GroupId,
-    replica: ReplicaId,
-) -> Result<(), OpenReplicaError> {
-    record(engine, group, replica)?;
-    erase_data(engine, raft, group).await?;
+pub async fn erase(raft: &RaftNode, group: GroupId, replica: ReplicaId) -> Result<(), OpenReplicaError> {
+    raft.write_durably(marks(group, replica)).await?;
+    erase_data(raft, group).await?;
     tracing::info!(group = group.0, replica = replica.0, "erased a replica that has left its group");
     Ok(())
 }
@@ -35,32 +30,31 @@ pub async fn erase(
 /// Finishes erasing the replicas whose erasure a crash interrupted. Must run before any group is opened.
 pub(crate) async fn finish_erasing(engine: &dyn Engine, raft: &RaftNode) -> Result<(), OpenReplicaError> {
     for group in unfinished(engine)? {
-        erase_data(engine, raft, group).await?;
+        erase_data(raft, group).await?;
     }
     Ok(())
 }
 
-fn record(engine: &dyn Engine, group: GroupId, replica: ReplicaId) -> Result<(), EngineError> {
+/// Returns the writes that retire `replica` and mark its data as being erased.
+fn marks(group: GroupId, replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, key(RETIRED, group), replica.0.to_be_bytes());
     batch.put(Family::Node, key(ERASING, group), [1]);
-    engine.write(batch)?;
-    engine.sync()
+    batch
 }
 
-async fn erase_data(engine: &dyn Engine, raft: &RaftNode, group: GroupId) -> Result<(), OpenReplicaError> {
+async fn erase_data(raft: &RaftNode, group: GroupId) -> Result<(), OpenReplicaError> {
     raft.erase(group).await?;
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(ERASING, group));
-    engine.write(batch)?;
     // If a crash brought the mark back, the next start would erase the group's next replica.
-    Ok(engine.sync()?)
+    Ok(raft.write_durably(batch).await?)
 }
 
 fn unfinished(engine: &dyn Engine) -> Result<Vec<GroupId>, EngineError> {
-    let marks = engine.scan(Family::Node, KeyRange { from: vec![ERASING], to: vec![ERASING + 1] });
+    let found = engine.scan(Family::Node, KeyRange { from: vec![ERASING], to: vec![ERASING + 1] });
     let group = |key: &[u8]| Ok(GroupId(u16::from_be_bytes(key[1..].try_into().map_err(|_| foreign())?)));
-    marks.map(|mark| group(&mark?.0)).collect()
+    found.map(|mark| group(&mark?.0)).collect()
 }
 
 fn key(kind: u8, group: GroupId) -> [u8; 3] {
@@ -79,10 +73,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn crash_while_erasing_leaves_the_replica_retired_and_the_work_marked() {
+    fn first_step_of_erasing_retires_the_replica_and_marks_the_work() {
         let engine = MemoryEngine::new();
-        record(&engine, GroupId(300), ReplicaId(1_012)).unwrap();
-        engine.crash();
+        engine.write(marks(GroupId(300), ReplicaId(1_012))).unwrap();
         assert_eq!(unfinished(&engine).unwrap(), [GroupId(300)]);
         let erased = |group, replica| was_erased(&engine, GroupId(group), ReplicaId(replica)).unwrap();
         assert_eq!([erased(300, 1_000), erased(300, 1_012), erased(300, 1_013)], [true, true, false]);

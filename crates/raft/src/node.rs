@@ -177,6 +177,12 @@ impl RaftNode {
         Ok(Group(replica))
     }
 
+    /// Writes `batch` through the log writer, and returns once it is durable. Unlike [`Engine::sync`], never blocks the
+    /// caller's thread, on which heartbeats and client calls may be waiting.
+    pub async fn write_durably(&self, batch: WriteBatch) -> Result<(), EngineError> {
+        self.shared.queue.write_durably(batch, None).await.map_err(|stopped| EngineError::Io(stopped.to_string()))
+    }
+
     /// Deletes a closed group's vote, log and state, durably. A crash leaves either all of the data or none, and the
     /// call is safe to repeat. Fails with [`OpenReplicaError::AlreadyOpen`] if the group is open.
     ///

@@ -6,20 +6,18 @@ use conclave_types::{ReplicaId, ShardId};
 
 const HOSTED: u8 = b'R';
 
-/// Records a replica durably; called before its group is opened for the first time.
-pub fn record(engine: &dyn Engine, shard: ShardId, replica: ReplicaId) -> Result<(), EngineError> {
+/// Returns the write that records a replica. The write must be durable before the group is opened for the first time.
+pub fn recording(shard: ShardId, replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, key(shard), replica.0.to_be_bytes());
-    engine.write(batch)?;
-    engine.sync()
+    batch
 }
 
-/// Deletes this store's record of a shard's replica. Called after the replica has left its group.
-pub fn forget(engine: &dyn Engine, shard: ShardId) -> Result<(), EngineError> {
+/// Returns the write that deletes the record of a shard's replica, after the replica has left its group.
+pub fn forgetting(shard: ShardId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(shard));
-    engine.write(batch)?;
-    engine.sync()
+    batch
 }
 
 /// Returns the shard id and replica id of every replica that is recorded in this store.
@@ -46,14 +44,13 @@ mod tests {
     use conclave_storage::MemoryEngine;
 
     #[test]
-    fn recorded_replicas_survive_a_crash() {
+    fn recorded_replicas_are_listed_until_they_are_forgotten() {
         let engine = MemoryEngine::new();
         for (shard, replica) in [(0, 7), (300, 1_000)] {
-            record(&engine, ShardId(shard), ReplicaId(replica)).expect("recorded");
+            engine.write(recording(ShardId(shard), ReplicaId(replica))).expect("recorded");
         }
-        record(&engine, ShardId(9), ReplicaId(8)).expect("recorded");
-        forget(&engine, ShardId(9)).expect("forgotten");
-        engine.crash();
+        engine.write(recording(ShardId(9), ReplicaId(8))).expect("recorded");
+        engine.write(forgetting(ShardId(9))).expect("forgotten");
         let found = hosted(&engine).expect("readable");
         assert_eq!(found, [(ShardId(0), ReplicaId(7)), (ShardId(300), ReplicaId(1_000))]);
     }

@@ -127,10 +127,10 @@ impl ReplicaManager {
             shard.stop().await;
         }
         match table.node(self.node).is_some_and(|node| node.store == self.store) {
-            true => retired::erase(&*self.engine, &self.raft, id.group(), replica).await?,
+            true => retired::erase(&self.raft, id.group(), replica).await?,
             false => warn!(shard = id.0, replica = replica.0, "this replica was replaced by another; it is stopped"),
         }
-        Ok(registry::forget(&*self.engine, id)?)
+        Ok(self.raft.write_durably(registry::forgetting(id)).await?)
     }
 
     /// Returns the replica that the cluster table lists for this node, and opens the replica if needed.
@@ -147,7 +147,7 @@ impl ReplicaManager {
             Some(hosted) => Ok(Some(hosted).filter(|hosted| hosted.group().replica() == listed.replica)),
             None if retired::was_erased(&*self.engine, id.group(), listed.replica)? => Ok(None),
             None => {
-                registry::record(&*self.engine, id, listed.replica)?;
+                self.raft.write_durably(registry::recording(id, listed.replica)).await?;
                 Ok(self.open(id, listed.replica).await)
             }
         }
