@@ -383,14 +383,24 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
             changed = leadership.changed() => if changed.is_err() { break },
             () = ended_by_itself => {
                 shard.end();
-                tokio::select! {
-                    () = shard.cancel.cancelled() => break,
-                    () = tokio::time::sleep(RETAKE_PAUSE) => {}
+                if shard.cancel.run_until_cancelled(wait_before_retaking(&shard.group)).await.is_none() {
+                    break;
                 }
             }
         }
     }
     shard.end();
+}
+
+/// Waits for [`RETAKE_PAUSE`], and then for the end of a leadership transfer. A leader that served again during its
+/// transfer would announce itself to the gateways, and would refuse the calls that they send.
+async fn wait_before_retaking(group: &Group) {
+    loop {
+        tokio::time::sleep(RETAKE_PAUSE).await;
+        if !group.is_handing_over() {
+            return;
+        }
+    }
 }
 
 /// Logs a table read error and converts it into an internal error, since the request is not at fault.

@@ -13,6 +13,11 @@ use crate::stored_log::index_after;
 use crate::types::Raft;
 
 impl Group {
+    /// True while this replica transfers its leadership. The replica refuses proposals meanwhile.
+    pub fn is_handing_over(&self) -> bool {
+        self.0.handing_over.load(Ordering::SeqCst)
+    }
+
     /// Transfers leadership to a fully caught-up voter and returns the new leader. During the transfer, this replica
     /// rejects new proposals and lets pending proposals finish. The transfer request is sent only once. If the request
     /// is lost, the group has no leader until the next election.
