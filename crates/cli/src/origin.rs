@@ -3,9 +3,14 @@
 //! `conclave host` and `conclave doctor` both use this module, so they reach the same decision. Nothing here writes to
 //! the data folder.
 
+use std::time::Duration;
+
 use conclave_cluster::{ClusterTable, DataFolder, FolderError, MetaClient, Origin, arrival};
 
 use crate::config::{Bootstrap, HostConfig};
+
+/// Time for which a new host that is no founder looks for its cluster before it goes on starting.
+const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Reason why a host cannot start with its configuration and its data folder.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +33,18 @@ pub enum OriginError {
 pub async fn find_cluster(config: &HostConfig, client: &MetaClient) -> Option<ClusterTable> {
     let others = config.bootstrap.other_hosts(&config.own_address().to_string());
     arrival::find_cluster(client, &others).await
+}
+
+/// Like [`find_cluster`], but a host that is no founder keeps asking for [`JOIN_PATIENCE`]. A founder asks only once,
+/// because no cluster exists when founders first start.
+pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Option<ClusterTable> {
+    let own = config.own_address().to_string();
+    let is_founder = config.bootstrap.initial_hosts.iter().any(|host| host.to_string() == own);
+    let was_founder = matches!(used_folder(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
+    match is_founder || was_founder {
+        true => find_cluster(config, client).await,
+        false => arrival::wait_for_cluster(client, &config.bootstrap.other_hosts(&own), JOIN_PATIENCE).await,
+    }
 }
 
 /// Opens the data folder if a host has used it before.

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
 use crate::balance::{ask_hosts, group_that_needs};
-use crate::client::{Backoff, MetaClient};
+use crate::client::{Backoff, MetaClient, MetaClientError};
 use crate::identity::{DataFolder, FolderError};
 use crate::table::{ClusterTable, TableRevision};
 use crate::token::ClusterToken;
@@ -35,6 +35,29 @@ pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
 pub async fn find_cluster(client: &MetaClient, seeds: &[String]) -> Option<ClusterTable> {
     let tables = join_all(seeds.iter().map(|seed| timeout(ASK_TIMEOUT, table_of(client, seed)))).await;
     tables.into_iter().flatten().flatten().max_by_key(|table| table.revision)
+}
+
+/// Like [`find_cluster`], but asks again for up to `patience`. A new pod often cannot reach the other hosts in its first
+/// seconds, until DNS and network policies know it. Gives up at once if a seed has another cluster token.
+pub async fn wait_for_cluster(client: &MetaClient, seeds: &[String], patience: Duration) -> Option<ClusterTable> {
+    let deadline = Instant::now() + patience;
+    let mut pause = Backoff::default();
+    let mut has_warned = false;
+    loop {
+        if let Some(table) = find_cluster(client, seeds).await {
+            return Some(table);
+        }
+        let answers = join_all(seeds.iter().map(|seed| timeout(ASK_TIMEOUT, client.probe(seed, NO_NODE)))).await;
+        let is_refused = answers.iter().any(|answer| matches!(answer, Ok(Err(MetaClientError::Token { .. }))));
+        if is_refused || seeds.is_empty() || Instant::now() >= deadline {
+            return None;
+        }
+        if !std::mem::replace(&mut has_warned, true) {
+            let asked = seeds.join(", ");
+            tracing::warn!("this host is new and no founder: waiting for a host of the cluster to answer at {asked}");
+        }
+        pause.wait().await;
+    }
 }
 
 async fn table_of(client: &MetaClient, address: &str) -> Option<ClusterTable> {

@@ -68,6 +68,8 @@ pub async fn run(config: HostConfig) -> Result<()> {
         failed = failure.wait_for(Option::is_some) => failed.ok().and_then(|failed| failed.clone()),
     };
     if let Some(failed) = failed {
+        // Close the store first, so that the process does not abort in a flush. The failure matters more than this result.
+        let _ = tokio::time::timeout(FAILED_STOP_TIMEOUT, running.stop()).await;
         bail!("{failed}");
     }
     info!("stopping: leaderships are handed over");
@@ -89,7 +91,7 @@ async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>
     if let Some(advertise) = &config.advertise {
         arrival::check_address_is_free(&client, &advertise.to_string()).await?;
     }
-    let Some(table) = origin::find_cluster(config, &client).await else { return Ok(None) };
+    let Some(table) = origin::wait_for_cluster(config, &client).await else { return Ok(None) };
     let address = config.advertise.as_ref().unwrap_or(&config.listen).to_string();
     Ok(Some(arrival::wait_until_place_can_be_taken(&client, table, &address).await))
 }
@@ -105,6 +107,8 @@ fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterT
     Ok(folder)
 }
 
+/// Time that a host gets to stop after it has failed or was removed.
+const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that the log writer gets to exit after the host has stopped.
 const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time that the last users of the store, such as a step of the scrub, get to finish after the log writer has exited.
