@@ -5,6 +5,7 @@
 //! Raft membership (see [`crate::membership`]). All progress is in the table and in the groups, so after a crash the next
 //! leader continues from the same point. Only the controller's timers start again.
 
+mod avoided;
 mod decide;
 mod health;
 mod leaders;
@@ -28,6 +29,7 @@ pub use crate::command::WaitingMove;
 use crate::command::{ChangePlacement, MetaCommand};
 use crate::service::MetaEndpoint;
 use crate::table::ClusterTable;
+use avoided::AvoidedTargets;
 use decide::{Rules, Waits, decide};
 use health::Health;
 use leaders::LoadMeter;
@@ -93,6 +95,7 @@ pub(crate) struct Controller {
 struct Memory {
     away: Since,
     failing: Since,
+    avoided: AvoidedTargets,
     ready: Since,
     load: LoadMeter,
 }
@@ -157,9 +160,10 @@ impl Controller {
         let silent = table.present_nodes().map(|node| node.node).filter(|node| !reports.contains_key(node));
         let away = memory.away.observe(silent, now);
         let ready = memory.ready.observe(reports.iter().filter(|(_, host)| host.ready).map(|(node, _)| *node), now);
-        let health = Health::new(table, &reports);
+        let mut health = Health::new(table, &reports);
         memory.load.observe(&health, now);
         let failing = memory.failing.observe(health.targets_without_replica(), now);
+        health.avoided = memory.avoided.observe(&failing, &away, now);
 
         let change = decide(&health, &Waits { away, failing }, &self.rules);
         if change != ChangePlacement::keeping(table) {

@@ -1,6 +1,6 @@
 //! Combines the cluster table and the hosts' reports into the state of each Raft group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_proto::internal::v1::ShardStatus;
 use conclave_types::{GroupId, NodeUuid, ReplicaId};
@@ -16,6 +16,8 @@ const MIN_HEALTHY_VOTERS: usize = 2;
 pub(super) struct Health<'a> {
     pub table: &'a ClusterTable,
     pub reports: &'a Reports,
+    /// The nodes that get no new replicas for now, because they recently could not run one.
+    pub avoided: BTreeSet<NodeUuid>,
     /// The reported status of every running replica. Replica ids are unique in the cluster.
     replicas: BTreeMap<ReplicaId, &'a ShardStatus>,
 }
@@ -24,7 +26,8 @@ impl<'a> Health<'a> {
     pub fn new(table: &'a ClusterTable, reports: &'a Reports) -> Self {
         let reported = reports.values().flat_map(|host| host.shards.iter().chain(&host.metadata));
         let running = reported.filter(|status| status.stopped_reason.is_none());
-        Health { table, reports, replicas: running.map(|status| (ReplicaId(status.replica_id), status)).collect() }
+        let replicas = running.map(|status| (ReplicaId(status.replica_id), status)).collect();
+        Health { table, reports, avoided: BTreeSet::new(), replicas }
     }
 
     pub fn status(&self, replica: Replica) -> Option<&'a ShardStatus> {

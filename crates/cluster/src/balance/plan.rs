@@ -36,6 +36,7 @@ fn plan_node(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
     let state = match (node.state, health.answers(node.node)) {
         (NodeState::Draining, true) => PlanState::Leaving,
         (NodeState::Draining, false) => return None,
+        (_, true) if health.avoided.contains(&node.node) => PlanState::Draining,
         (_, true) => PlanState::Up,
         (_, false) if health.table.moves.lost.contains(&node.node) => return None,
         // A host that is away for a moment keeps its replicas and gets no new ones.

@@ -270,3 +270,15 @@ fn node_cannot_be_taken_over_while_one_of_its_groups_has_no_majority_without_it(
     reports.get_mut(&node(3)).unwrap().shards.pop();
     assert_eq!(group_that_needs(&model.table, &reports, node(1)), Some(LostGroup::Shard(ShardId(3))));
 }
+
+#[test]
+fn repairs_go_to_another_host_than_the_avoided_one() {
+    let mut model = Model::new(running_cluster(5));
+    model.waits.away.insert(node(3), REPLACE_AFTER);
+    model.decide();
+    let reports = model.reports();
+    let mut health = Health::new(&model.table, &reports);
+    health.avoided.insert(node(4));
+    let targets: BTreeSet<_> = decide(&health, &model.waits, &model.rules).begin.iter().map(|begun| begun.to).collect();
+    assert_eq!(targets, BTreeSet::from([Some(node(5))]));
+}

@@ -1,0 +1,48 @@
+//! Remembers the hosts that could not run a new replica, so that the next moves go to other hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use conclave_types::NodeUuid;
+use tokio::time::Instant;
+
+use super::decide::TARGET_TIMEOUT;
+
+/// Time for which such a host gets no new replicas.
+const AVOID_FOR: Duration = Duration::from_secs(10 * 60);
+
+/// The time until which each host is avoided.
+#[derive(Default)]
+pub(super) struct AvoidedTargets(BTreeMap<NodeUuid, Instant>);
+
+impl AvoidedTargets {
+    /// Returns the hosts to avoid in this round. `failing` and `away` are the fields of [`Waits`](super::decide::Waits).
+    /// A host that is away is no longer avoided, because an operator may have repaired and restarted it.
+    pub fn observe(
+        &mut self,
+        failing: &BTreeMap<NodeUuid, Duration>,
+        away: &BTreeMap<NodeUuid, Duration>,
+        now: Instant,
+    ) -> BTreeSet<NodeUuid> {
+        let failed = failing.iter().filter(|(_, waited)| **waited >= TARGET_TIMEOUT);
+        self.0.extend(failed.map(|(node, _)| (*node, now + AVOID_FOR)));
+        self.0.retain(|node, until| *until > now && !away.contains_key(node));
+        self.0.keys().copied().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::apply::moves::tests::node;
+
+    #[test]
+    fn failed_target_is_avoided_until_the_time_is_over_or_it_restarts() {
+        let (mut avoided, now, none) = (AvoidedTargets::default(), Instant::now(), BTreeMap::new());
+        let failing = BTreeMap::from([(node(1), TARGET_TIMEOUT), (node(2), TARGET_TIMEOUT), (node(3), Duration::ZERO)]);
+        assert_eq!(avoided.observe(&failing, &none, now), BTreeSet::from([node(1), node(2)]));
+        let away = BTreeMap::from([(node(2), Duration::ZERO)]);
+        assert_eq!(avoided.observe(&none, &away, now + AVOID_FOR / 2), BTreeSet::from([node(1)]));
+        assert_eq!(avoided.observe(&none, &none, now + AVOID_FOR), BTreeSet::new());
+    }
+}
