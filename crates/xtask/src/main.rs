@@ -80,8 +80,8 @@ cargo xtask <task>
   package               build, then make a release archive, a Debian package and the archive of `conclave-mesh`
   package-mesh [--target TRIPLE]
                         build only `conclave-mesh`, without RocksDB, then make its archive and a checksum
-  package-kubernetes [--chart-only]
-                        make the packaged chart and the archive of the image; needs Helm and Docker
+  package-kubernetes [--chart-only | --without-docker]
+                        make the packaged chart and the archive of the image; needs Helm, and Docker or Buildah
   kube --cluster FOLDER [--steps A,B] [--keep]
                         start Kubernetes with the scripts in FOLDER, and run the commands of docs/kubernetes.md in it
   dashboards            build, then draw the dashboards of a loaded cluster into docs/; needs Python and Prometheus

@@ -20,7 +20,7 @@ use crate::test_run::{Binaries, PROCESS_SUITE_LIMIT, prepare_suite_dependencies,
 const USAGE: &str = "repeat <suite> [--times N] [filter]";
 const DEFAULT_TIMES: u64 = 10;
 /// Suites that need the fault-injection binary.
-const WITH_FAULTS: [&str; 3] = ["crash_matrix", "mutation_targets", "slow_disk"];
+const WITH_FAULTS: [&str; 4] = ["crash_matrix", "mutation_targets", "slow_disk", "telemetry"];
 
 /// The parsed command-line arguments.
 #[derive(Debug, PartialEq, Eq)]
