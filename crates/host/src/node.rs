@@ -57,9 +57,11 @@ const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of concurrent leadership transfers before a shutdown. More transfers would compete for CPU and pause
-/// each shard longer.
-const DRAIN_AT_ONCE: usize = 4;
+/// Time between the starts of two leadership transfers before a shutdown. Transfers that overlap compete for CPU and
+/// disk, and pause each shard longer.
+const DRAIN_SPACING: Duration = Duration::from_millis(30);
+/// Time within which all those transfers start. A host that leads very many shards shortens the spacing.
+const DRAIN_STARTS_WITHIN: Duration = Duration::from_secs(5);
 /// Time that open connections get to close when the host stops. Without this limit, an idle connection would keep the
 /// host from stopping.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -262,14 +264,15 @@ impl Host {
                 return;
             }
             let kept = &kept;
-            stream::iter(led)
-                .for_each_concurrent(DRAIN_AT_ONCE, |shard| async move {
-                    if let Err(reason) = shard.transfer().await {
-                        info!(shard = shard.id().0, %reason, "leadership transfer failed; this host stays leader");
-                        kept.lock().insert(shard.id());
-                    }
-                })
-                .await;
+            let spacing = DRAIN_SPACING.min(DRAIN_STARTS_WITHIN / led.len() as u32);
+            let transfers = led.into_iter().zip(0..).map(|(shard, turn)| async move {
+                tokio::time::sleep(spacing * turn).await;
+                if let Err(reason) = shard.transfer().await {
+                    info!(shard = shard.id().0, %reason, "leadership transfer failed; this host stays leader");
+                    kept.lock().insert(shard.id());
+                }
+            });
+            futures::future::join_all(transfers).await;
             // Pause before the next round: `is_led_here` stays true for a moment after the Raft group has changed its
             // leader.
             tokio::time::sleep(DRAIN_ROUND_PAUSE).await;
