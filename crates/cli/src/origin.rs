@@ -41,7 +41,11 @@ pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Optio
     let own = config.own_address().to_string();
     let is_founder = config.bootstrap.initial_hosts.iter().any(|host| host.to_string() == own);
     let was_founder = matches!(used_folder(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
-    match is_founder || was_founder {
+    // A host that advertises the address of its listener may turn out to be a founder once that address is resolved.
+    let may_be_founder = !config.bootstrap.initial_hosts.is_empty()
+        && config.advertise.is_none()
+        && own.parse::<std::net::SocketAddr>().is_err();
+    match is_founder || was_founder || may_be_founder {
         true => find_cluster(config, client).await,
         false => arrival::wait_for_cluster(client, &config.bootstrap.other_hosts(&own), JOIN_PATIENCE).await,
     }

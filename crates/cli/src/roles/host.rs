@@ -107,8 +107,8 @@ fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterT
     Ok(folder)
 }
 
-/// Time that a host gets to stop after it has failed or was removed.
-const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time that a host gets to stop after it has failed or was removed. Longer than the time limits of the stop's steps.
+const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that the log writer gets to exit after the host has stopped.
 const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time that the last users of the store, such as a step of the scrub, get to finish after the log writer has exited.
