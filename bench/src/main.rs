@@ -37,7 +37,7 @@ cargo xtask bench [what]
   failover   the host that leads is killed: pause of writes, 30 times
   transfer   the host that leads is stopped: pause of writes, 12 times
   restart    a host with 1 GiB of state: from start to level with the others
-  moves [--shards 32] [--resting-ms 10]
+  moves [--shards 32] [--resting-ms 100]
              3 hosts grow to 5, then the first three are replaced: pause of writes in each move, with a plot; a shard
              gets a write every 10 ms while it moves, and otherwise every --resting-ms
   wipe [--rooms 10000] [--mib 200] [--copy-mib-per-second 32]

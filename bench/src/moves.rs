@@ -31,6 +31,8 @@ use crate::writers::{GATEWAY_METRICS, Outcome, TICK, Writers};
 pub const PLOT: &str = "moves-latency.svg";
 /// Default number of shards. The run then has more than 100 moves.
 const SHARDS: u32 = 32;
+/// Default time between two calls of a writer whose shard is not moving.
+const RESTING_MS: u32 = 100;
 const WARM_UP: Duration = Duration::from_secs(2);
 /// Length of each of the two phases without moves.
 const QUIET: Duration = Duration::from_secs(8);
@@ -70,7 +72,7 @@ struct Phase {
 
 pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     let mut shards = SHARDS;
-    let mut resting_ms = TICK.as_millis() as u32;
+    let mut resting_ms = RESTING_MS;
     parse_numbers(arguments, &mut [("--shards", &mut shards), ("--resting-ms", &mut resting_ms)])?;
     let shards = u16::try_from(shards).ok().filter(|shards| shards.is_power_of_two() && *shards <= MAX_SHARDS);
     let shards = shards.with_context(|| format!("--shards must be a power of two, at most {MAX_SHARDS}"))?;
