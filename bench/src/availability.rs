@@ -23,7 +23,8 @@ use crate::report::{Row, Target};
 /// Number of rooms that the benchmark writes to. Nearly all of these rooms are on different shards.
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
-const TRANSFERS: usize = 12;
+/// Each stop pauses about four rooms. With fewer than 100 pauses, the p99 would be the longest pause.
+const TRANSFERS: usize = 30;
 /// Number of acknowledgements to await in each room before (`BEFORE`) and after (`AFTER`) a host is killed or stopped.
 const BEFORE: u64 = 50;
 const AFTER: u64 = 50;

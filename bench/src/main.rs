@@ -35,7 +35,7 @@ cargo xtask bench [what]
   follow     the durable log followed by 100
   curves     latency over load, and cost over listeners, documents and rooms, with plots in bench/results
   failover   the host that leads is killed: pause of writes, 30 times
-  transfer   the host that leads is stopped: pause of writes, 12 times
+  transfer   the host that leads is stopped: pause of writes, 30 times
   restart    a host with 1 GiB of state: from start to level with the others
   moves [--shards 32] [--resting-ms 100]
              3 hosts grow to 5, then the first three are replaced: pause of writes in each move, with a plot; a shard
