@@ -18,6 +18,7 @@ pub enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
+    #[inline]
     pub fn uint(self) -> Result<u64, Malformed> {
         match self {
             Value::Varint(value) => Ok(value),
@@ -29,6 +30,7 @@ impl<'a> Value<'a> {
         Ok(self.uint()? != 0)
     }
 
+    #[inline]
     pub fn bytes(self) -> Result<&'a [u8], Malformed> {
         match self {
             Value::Bytes(bytes) => Ok(bytes),
@@ -41,6 +43,7 @@ impl<'a> Value<'a> {
         Ok(Packed { rest: Fields::of(self.bytes()?) })
     }
 
+    #[inline]
     pub fn text(self) -> Result<&'a str, Malformed> {
         std::str::from_utf8(self.bytes()?).map_err(|_| Malformed("a string is not UTF-8"))
     }
@@ -81,6 +84,7 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
+    #[inline]
     pub fn of(message: &'a [u8]) -> Self {
         Fields { rest: message }
     }
@@ -90,7 +94,7 @@ impl<'a> Fields<'a> {
         self.rest.len()
     }
 
-    #[inline]
+    #[inline(always)]
     fn field(&mut self) -> Result<(u32, Value<'a>), Malformed> {
         let key = u32::try_from(self.varint()?).map_err(|_| Malformed("a field number is out of range"))?;
         if key < 8 {
@@ -110,17 +114,13 @@ impl<'a> Fields<'a> {
         Ok((key >> 3, value))
     }
 
-    #[inline]
+    #[inline(always)]
     fn varint(&mut self) -> Result<u64, Malformed> {
         // Most keys and lengths are one byte.
         if let [byte @ ..0x80, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(u64::from(*byte));
         }
-        self.read_multi_byte_varint()
-    }
-
-    fn read_multi_byte_varint(&mut self) -> Result<u64, Malformed> {
         let mut value = 0;
         for (index, &byte) in self.rest.iter().take(MAX_VARINT_BYTES).enumerate() {
             if index == MAX_VARINT_BYTES - 1 && byte > 1 {
@@ -135,6 +135,7 @@ impl<'a> Fields<'a> {
         Err(if self.rest.len() < MAX_VARINT_BYTES { TRUNCATED } else { Malformed("a number is over 64 bits") })
     }
 
+    #[inline(always)]
     fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
         let (taken, rest) = self.rest.split_at_checked(count).ok_or(TRUNCATED)?;
         self.rest = rest;
@@ -149,7 +150,8 @@ const MAX_VARINT_BYTES: usize = 10;
 impl<'a> Iterator for Fields<'a> {
     type Item = Result<(u32, Value<'a>), Malformed>;
 
-    #[inline]
+    // Inlining this function and its helpers about halves the time per field.
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {
             return None;
