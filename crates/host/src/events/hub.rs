@@ -17,6 +17,11 @@
 //! - one append per channel, regardless of the number of listeners;
 //! - one wake-up per idle listener;
 //! - one comparison per listener for each evicted event that is not in storage, to count the event as lost.
+//!
+//! In the channel of state changes, [`pacer`] may delay the wake-up. The events are readable at once nevertheless, so a
+//! session that must send them before a reply does not wait.
+
+mod pacer;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -26,6 +31,9 @@ use conclave_proto::events::EncodedEvent;
 use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, SessionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
+
+use pacer::{Pacer, Wake};
 
 /// Limits on the number and the total size of the recent events that a channel keeps in memory for slow listeners.
 pub const RING_EVENTS: usize = 8_192;
@@ -145,6 +153,7 @@ struct Ring {
     bytes: usize,
     /// Position of the oldest buffered event. Positions only increase.
     first: u64,
+    pacer: Pacer,
 }
 
 impl Ring {
@@ -234,7 +243,9 @@ impl Hub {
         let channels = self.channels.read();
         for (_, state) in channels.iter().filter(|((of, _), _)| *of == room) {
             state.ended.store(true, Ordering::Release);
-            wake(&state.members.read());
+            let members = state.members.read();
+            mark_pending(&members);
+            wake_pending(&members);
         }
     }
 
@@ -252,16 +263,21 @@ impl Hub {
                 members.iter().for_each(|member| member.count_evicted_event_if_unread(position, event));
             }
         };
-        let mut last = None;
+        let (mut last, mut bytes) = (None, 0);
         {
             let mut ring = state.ring.lock();
             for event in events {
+                bytes += event.event.len();
                 last = Some(event.clone());
                 ring.push(event, left);
             }
         }
         let Some(last) = last else { return 0 };
-        wake(&members);
+        if channel == Channel::State {
+            wake_with_pacing(&state, &members, bytes);
+        } else {
+            wake(&members);
+        }
         members.iter().filter(|member| member.listener.may_see(&last)).count()
     }
 }
@@ -272,6 +288,44 @@ fn wake(members: &[Arc<Member>]) {
             member.wake.notify_one();
         }
     }
+}
+
+/// Makes newly published events of size `bytes` readable, and wakes the listeners when the channel's [`Pacer`] says so.
+fn wake_with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
+    // Mark the listeners before asking the pacer, so that a round that is in progress sees the marks.
+    mark_pending(members);
+    let decision = state.ring.lock().pacer.published(Instant::now(), bytes);
+    match decision {
+        Wake::AllNow => wake_pending(members),
+        Wake::InRound { steps } => drop(tokio::spawn(wake_in_rounds(state.clone(), steps))),
+        Wake::Nobody => {}
+    }
+}
+
+/// Wakes the listeners in rounds, until the channel is no longer busy. The first round has `steps` steps.
+async fn wake_in_rounds(state: Arc<ChannelState>, mut steps: u32) {
+    loop {
+        let (begun, members) = (Instant::now(), state.members.read().clone());
+        for step in 1..=steps {
+            let woken_after = |step| members.len() * step as usize / steps as usize;
+            wake_pending(&members[woken_after(step - 1)..woken_after(step)]);
+            sleep_until(begun + pacer::STEP * step).await;
+        }
+        let decision = state.ring.lock().pacer.round_ended(Instant::now());
+        match decision {
+            Wake::AllNow => return wake_pending(&state.members.read()),
+            Wake::InRound { steps: next } => steps = next,
+            Wake::Nobody => return,
+        }
+    }
+}
+
+fn mark_pending(members: &[Arc<Member>]) {
+    members.iter().for_each(|member| member.pending.store(true, Ordering::SeqCst));
+}
+
+fn wake_pending(members: &[Arc<Member>]) {
+    members.iter().filter(|member| member.pending.load(Ordering::SeqCst)).for_each(|member| member.wake.notify_one());
 }
 
 /// Result of [`ListenerHandle::take`].
@@ -325,7 +379,7 @@ impl ListenerHandle {
             return Taken::Ended;
         }
         let Member { listener, position, dropped, .. } = &*self.member;
-        let ring = self.state.ring.lock();
+        let mut ring = self.state.ring.lock();
         let mut at = position.load(Ordering::Relaxed);
         if at < ring.first {
             let passed =
@@ -355,6 +409,9 @@ impl ListenerHandle {
             }
         }
         position.store(at, Ordering::Relaxed);
+        if bytes > 0 {
+            ring.pacer.batch_taken();
+        }
         Taken::Some
     }
 }

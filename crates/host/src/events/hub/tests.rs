@@ -2,6 +2,7 @@
 
 use conclave_proto::v1;
 use conclave_types::{RoomNumber, Slot};
+use futures::FutureExt;
 
 use super::*;
 
@@ -190,4 +191,75 @@ async fn listener_is_woken_by_an_event_published_before_it_started_waiting() {
     hub.publish(ROOM, Channel::Messages, [event(1, None, Audience::All)]);
     wake.notified().await;
     assert!(listening.is_pending());
+}
+
+/// Joins 1,000 listeners to the channel, and lets each read one event through the filter `wanted`.
+fn crowd_that_has_read(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
+    let join = |wake: Arc<Notify>| (hub.join(ROOM, channel, Listener::Anonymous, wake.clone()), wake);
+    let mut crowd: Vec<_> = std::iter::repeat_with(Arc::default).take(1_000).map(join).collect();
+    hub.publish(ROOM, channel, [event(1, None, Audience::All)]);
+    for (listening, wake) in &mut crowd {
+        assert!(was_woken(wake));
+        assert_eq!(listening.take(1 << 20, |_| wanted, &mut Vec::new()), Taken::Some);
+    }
+    crowd
+}
+
+async fn wait_for_wake_up(wake: &Notify) {
+    tokio::time::timeout(pacer::MAX_ROUND + pacer::STEP, wake.notified()).await.expect("a wake-up within one round");
+}
+
+fn was_woken(wake: &Notify) -> bool {
+    wake.notified().now_or_never().is_some()
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_state_watchers_are_woken_in_groups_for_changes_that_follow_each_other_closely() {
+    let (hub, begun) = (Hub::default(), Instant::now());
+    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    for revision in [2, 3] {
+        hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
+    }
+    assert!(crowd.iter().all(|(listening, wake)| listening.is_pending() && !was_woken(wake)));
+    for (listening, wake) in &mut crowd {
+        wait_for_wake_up(wake).await;
+        assert_eq!(revisions(listening).1, [2, 3]);
+    }
+    assert_eq!(begun.elapsed(), pacer::MAX_ROUND - pacer::STEP);
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_during_a_round_reaches_watchers_that_had_their_turn_or_have_just_joined() {
+    let hub = Hub::default();
+    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
+    wait_for_wake_up(&crowd[0].1).await;
+    assert_eq!(revisions(&mut crowd[0].0).1, [2]);
+    let wake = Arc::new(Notify::new());
+    let newcomer = (hub.join(ROOM, Channel::State, Listener::Anonymous, wake.clone()), wake);
+
+    hub.publish(ROOM, Channel::State, [event(3, None, Audience::All)]);
+    for (mut listening, wake) in [crowd.swap_remove(0), newcomer] {
+        wait_for_wake_up(&wake).await;
+        assert_eq!(revisions(&mut listening).1, [3]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wake_up_is_not_delayed_in_other_channels_or_by_watchers_of_other_keys() {
+    for (channel, wanted) in [(Channel::Messages, true), (Channel::State, false)] {
+        let hub = Hub::default();
+        let crowd = crowd_that_has_read(&hub, channel, wanted);
+        hub.publish(ROOM, channel, [event(2, None, Audience::All)]);
+        assert!(crowd.iter().all(|(_, wake)| was_woken(wake)), "{channel:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deleting_the_room_wakes_watchers_whose_wake_up_is_delayed() {
+    let hub = Hub::default();
+    let crowd = crowd_that_has_read(&hub, Channel::State, true);
+    hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
+    hub.end_room(ROOM);
+    assert!(crowd.iter().all(|(_, wake)| was_woken(wake)));
 }

@@ -1,0 +1,145 @@
+//! Decides when to wake the listeners of a busy channel, so that each gets a few large batches.
+//!
+//! A batch costs the host, the gateway and the client far more CPU time than a small event in it. With many listeners,
+//! sending each event at once would therefore leave little time for the writes themselves.
+//!
+//! While a channel is busy, its listeners are woken in *rounds*. A round wakes each listener once, a few at a time, so
+//! that other work on the host can run in between. The more batches the listeners took in one round, the longer the
+//! next round is. Listeners whose filter accepts no event take no batch, so they delay nobody. Events in a quiet
+//! channel, or for a few listeners, are not delayed.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Time that each batch adds to the next round.
+const TIME_PER_BATCH: Duration = Duration::from_micros(200);
+/// Maximum length of a round, which is also the longest time that an event is delayed.
+pub const MAX_ROUND: Duration = Duration::from_millis(20);
+/// Time between two groups of listeners in a round. No round is shorter than one step.
+pub const STEP: Duration = Duration::from_millis(2);
+/// Size of the published events at which all listeners are woken at once. Large events thus cannot overflow the ring
+/// buffer during a round.
+const MAX_WAITING_BYTES: usize = super::RING_BYTES / 8;
+
+/// How the listeners learn of newly published events.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Wake {
+    AllNow,
+    /// The caller must wake the listeners in this many groups, one [`STEP`] apart, and then call
+    /// [`Pacer::round_ended`].
+    InRound {
+        steps: u32,
+    },
+    /// The caller has nothing to do: no events wait, or the task that runs the rounds will wake the listeners.
+    Nobody,
+}
+
+#[derive(Debug, Default)]
+pub struct Pacer {
+    /// The last time at which all listeners were woken or a round began.
+    since: Option<Instant>,
+    /// Number of batches that listeners took after `since`.
+    batches: u32,
+    /// Size of the events that were published after `since`.
+    bytes: usize,
+    is_in_round: bool,
+}
+
+impl Pacer {
+    /// Records that a listener took at least one event.
+    pub fn batch_taken(&mut self) {
+        self.batches = self.batches.saturating_add(1);
+    }
+
+    /// Records that events of this total size were published.
+    pub fn published(&mut self, now: Instant, bytes: usize) -> Wake {
+        self.bytes += bytes;
+        if self.is_in_round {
+            if self.bytes < MAX_WAITING_BYTES {
+                return Wake::Nobody;
+            }
+            self.bytes = 0;
+            return Wake::AllNow;
+        }
+        let steps = self.steps_of_next_round();
+        let is_busy = self.since.is_some_and(|since| now < since + STEP * steps);
+        self.begin(now, if is_busy && self.bytes < MAX_WAITING_BYTES { steps } else { 0 })
+    }
+
+    /// Returns how to wake the listeners for the events that were published during the round.
+    pub fn round_ended(&mut self, now: Instant) -> Wake {
+        if self.bytes == 0 {
+            self.is_in_round = false;
+            return Wake::Nobody;
+        }
+        self.begin(now, self.steps_of_next_round())
+    }
+
+    fn steps_of_next_round(&self) -> u32 {
+        TIME_PER_BATCH.saturating_mul(self.batches).min(MAX_ROUND).div_duration_f64(STEP) as u32
+    }
+
+    fn begin(&mut self, now: Instant, steps: u32) -> Wake {
+        *self = Pacer { since: Some(now), batches: 0, bytes: 0, is_in_round: steps > 0 };
+        if steps > 0 { Wake::InRound { steps } } else { Wake::AllNow }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MAX_STEPS: u32 = (MAX_ROUND.as_millis() / STEP.as_millis()) as u32;
+
+    /// Returns a pacer that woke its listeners at the returned time, after which they took `batches` batches.
+    fn after_wake(batches: u32) -> (Pacer, Instant) {
+        let (mut pacer, now) = (Pacer::default(), Instant::now());
+        assert_eq!(pacer.published(now, 100), Wake::AllNow);
+        (0..batches).for_each(|_| pacer.batch_taken());
+        (pacer, now)
+    }
+
+    #[test]
+    fn events_for_a_few_listeners_are_not_delayed() {
+        let (mut pacer, now) = after_wake(4);
+        assert_eq!(pacer.published(now, 100), Wake::AllNow);
+    }
+
+    #[test]
+    fn event_after_a_quiet_time_is_not_delayed() {
+        let (mut pacer, now) = after_wake(10_000);
+        assert_eq!(pacer.published(now + MAX_ROUND, 100), Wake::AllNow);
+    }
+
+    #[test]
+    fn round_grows_with_the_number_of_batches_up_to_the_maximum() {
+        for (batches, steps) in [(10, 1), (50, 5), (10_000, MAX_STEPS)] {
+            let (mut pacer, now) = after_wake(batches);
+            assert_eq!(pacer.published(now, 100), Wake::InRound { steps });
+            assert_eq!(pacer.round_ended(now + STEP * steps), Wake::Nobody);
+        }
+    }
+
+    #[test]
+    fn events_that_are_published_during_a_round_are_sent_after_it() {
+        for (batches, next) in [(50, Wake::InRound { steps: 5 }), (1, Wake::AllNow)] {
+            let (mut pacer, now) = after_wake(10_000);
+            assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
+            assert_eq!(pacer.published(now, 100), Wake::Nobody);
+            (0..batches).for_each(|_| pacer.batch_taken());
+            assert_eq!(pacer.round_ended(now + MAX_ROUND), next);
+        }
+    }
+
+    #[test]
+    fn large_events_are_not_delayed() {
+        let (mut pacer, now) = after_wake(10_000);
+        assert_eq!(pacer.published(now, MAX_WAITING_BYTES), Wake::AllNow);
+
+        let (mut pacer, now) = after_wake(10_000);
+        assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
+        assert_eq!(pacer.published(now, MAX_WAITING_BYTES - 1), Wake::Nobody);
+        assert_eq!(pacer.published(now, 1), Wake::AllNow);
+    }
+}
