@@ -4,6 +4,7 @@
 //! and targets, and [`client`], which defines the traits that [`etcd`] and [`ours`] implement. [`requests`], [`watch`],
 //! [`increment`] and [`size`] generate the load.
 
+mod change;
 mod client;
 mod etcd;
 mod increment;

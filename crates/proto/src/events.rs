@@ -94,6 +94,7 @@ impl EncodedEvent {
     }
 
     /// Returns the number of bytes that this event adds to a batch.
+    #[inline]
     pub fn len(&self) -> usize {
         encoded_message_field_len(EVENTS, self.0.len())
     }
@@ -166,6 +167,7 @@ fn encoded(
 
 /// Returns the encoded size of a nested message, including its field key and length prefix. Key and prefix are written
 /// even for an empty message.
+#[inline]
 fn encoded_message_field_len(field: u32, len: usize) -> usize {
     key_len(field) + encoded_len_varint(len as u64) + len
 }
@@ -212,6 +214,7 @@ impl EventBatch {
         batch
     }
 
+    #[inline]
     pub fn push(&mut self, event: &EncodedEvent) {
         self.len += event.len();
         self.events.push(event.clone());
@@ -238,6 +241,11 @@ impl EventBatch {
             events.push(v1::Event::decode(event.0.clone())?);
         }
         Ok(events)
+    }
+
+    /// Returns the encoded `Event` messages, for a reader that needs only a few of their fields.
+    pub fn encoded_events(&self) -> impl ExactSizeIterator<Item = &[u8]> {
+        self.events.iter().map(|event| &event.0[..])
     }
 }
 
@@ -347,6 +355,13 @@ mod tests {
         let Some(v1::server_frame::Body::EventBatch(batch)) = received.body else { panic!("a batch") };
         assert_eq!(batch.count(), 2);
         assert_eq!(batch.events().expect("events"), events);
+    }
+
+    #[test]
+    fn encoded_events_are_the_bytes_of_each_event() {
+        let events = [event(1), event(300)];
+        let batch = EventBatch::of(&events);
+        assert_eq!(batch.encoded_events().collect::<Vec<_>>(), events.each_ref().map(Message::encode_to_vec));
     }
 
     #[test]

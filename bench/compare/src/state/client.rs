@@ -48,7 +48,7 @@ pub struct Entry {
 
 /// An open watch.
 pub trait Watcher: Send + 'static {
-    /// Waits for the next message of the watch, and decodes its keys and values as a real client would.
+    /// Waits for the next message of the watch, and reads the key, value and revision of each change in it.
     fn next(&mut self) -> impl Future<Output = Result<WatchMessage>> + Send;
 }
 

@@ -5,13 +5,17 @@ use bytes::Bytes;
 use conclave_bench::bench::Bench;
 use conclave_client::{ClientError, EventStream, Session, Subscription, UpdateKind};
 use conclave_proto::v1::{
-    DescribeStateRequest, EntryCondition, ErrorReason, Event, GetEntryRequest, ListEntriesRequest, PutEntryRequest,
-    Subscribe, WatchEntriesRequest, entry_condition, event,
+    DescribeStateRequest, EntryCondition, ErrorReason, GetEntryRequest, ListEntriesRequest, PutEntryRequest, Subscribe,
+    WatchEntriesRequest, entry_condition,
 };
 use conclave_workload::patience::eventually;
 
+use super::change::Layout;
 use super::client::{Client, Connected, Entry, Site, WatchMessage, Watcher};
 use super::work::{Form, System};
+
+/// The fields of `Event.entry_change.entry`.
+pub const CHANGE: Layout = Layout { path: &[18, 3], key: 1, value: 2, revision: 4 };
 
 /// Starts a cluster and waits for the feature level that key-value state needs.
 pub async fn start_cluster() -> Result<Bench> {
@@ -160,12 +164,9 @@ impl OurWatcher {
 
 impl Watcher for OurWatcher {
     async fn next(&mut self) -> Result<WatchMessage> {
-        // The snapshot that follows a gap does not count as changes.
-        let is_change = |event: &&Event| matches!(event.kind, Some(event::Kind::EntryChange(_)));
         Ok(match self.next_update().await? {
-            UpdateKind::Events(batch) => {
-                WatchMessage::Changes(batch.events()?.iter().filter(is_change).map(|event| event.revision).collect())
-            }
+            // The snapshot that follows a gap does not count as changes.
+            UpdateKind::Events(batch) => WatchMessage::Changes(CHANGE.revisions(batch.encoded_events())?),
             UpdateKind::Gap(gap) => WatchMessage::Gap { to_revision: gap.to_revision },
             UpdateKind::Live(_) => WatchMessage::Changes(Vec::new()),
         })

@@ -13,8 +13,8 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Streaming};
 
 use super::messages::{
-    COMPARE_MOD_REVISION, Compare, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, StatusRequest,
-    StatusResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
+    CHANGE, COMPARE_MOD_REVISION, Compare, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
+    StatusRequest, StatusResponse, TxnRequest, TxnResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use crate::state::client::{Client, Entry, WatchMessage, Watcher};
 
@@ -121,6 +121,6 @@ impl EtcdWatcher {
 impl Watcher for EtcdWatcher {
     async fn next(&mut self) -> Result<WatchMessage> {
         let events = self.next_response().await?.events;
-        Ok(WatchMessage::Changes(events.into_iter().filter_map(|event| Some(event.kv?.mod_revision)).collect()))
+        Ok(WatchMessage::Changes(CHANGE.revisions(events.iter().map(Bytes::as_ref))?))
     }
 }

@@ -7,6 +7,8 @@
 use bytes::Bytes;
 use prost::Message;
 
+use crate::state::change::Layout;
+
 /// Value of [`Compare::target`] that selects the revision of the key's last write.
 pub const COMPARE_MOD_REVISION: i32 = 2;
 
@@ -110,15 +112,13 @@ pub struct WatchResponse {
     pub canceled: bool,
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
-    #[prost(message, repeated, tag = "11")]
-    pub events: Vec<Event>,
+    /// Encoded `Event` messages, which [`CHANGE`] reads.
+    #[prost(bytes = "bytes", repeated, tag = "11")]
+    pub events: Vec<Bytes>,
 }
 
-#[derive(Clone, Message)]
-pub struct Event {
-    #[prost(message, optional, tag = "2")]
-    pub kv: Option<KeyValue>,
-}
+/// The fields of `Event.kv`.
+pub const CHANGE: Layout = Layout { path: &[2], key: 1, value: 5, revision: 3 };
 
 #[derive(Clone, Message)]
 pub struct StatusRequest {}
