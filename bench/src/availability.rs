@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::bench::{Bench, HOSTS, SHARDS};
+use crate::disk_probe::DiskProbe;
 use crate::load::{LONGEST_US, request};
 use crate::report::{Row, Target};
 
@@ -39,7 +40,7 @@ const TRANSFER_MS: f64 = 50.0;
 
 /// Measures write pauses while repeatedly sending SIGKILL to a host that leads one of the rooms.
 pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
-    let pauses = rounds(bench, KILLS, Event::Kill).await?;
+    let pauses = histogram(&rounds(bench, KILLS, Event::Kill).await?)?;
     let ms = |quantile| pauses.value_at_quantile(quantile) as f64 / 1e3;
     let config = format!("shards={SHARDS},rooms led there");
     let detail = format!("{} rooms in {KILLS} kills; longest {:.0} ms", pauses.len(), ms(1.0));
@@ -55,14 +56,48 @@ pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
 /// Measures write pauses after SIGTERM to a host that leads one of the rooms. The host transfers leadership before it
 /// exits.
 pub async fn transfer(bench: &mut Bench) -> Result<Vec<Row>> {
-    let pauses = rounds(bench, TRANSFERS, Event::Stop).await?;
+    let stops = rounds(bench, TRANSFERS, Event::Stop).await?;
+    let pauses = histogram(&stops)?;
     let ms = |quantile| pauses.value_at_quantile(quantile) as f64 / 1e3;
     let config = format!("shards={SHARDS},rooms led there");
     let detail = format!("{} rooms in {TRANSFERS} stops; longest {:.1} ms", pauses.len(), ms(1.0));
     Ok(vec![
         Row::new("planned transfer, pause of writes: median", &config, ms(0.5), "ms").latency(&pauses).detail(detail),
-        Row::new("planned transfer, pause of writes: p99", &config, ms(0.99), "ms").target(Target::AtMost(TRANSFER_MS)),
+        Row::new("planned transfer, pause of writes: p99", &config, ms(0.99), "ms")
+            .detail(describe_slow_stops(&stops))
+            .target(Target::AtMost(TRANSFER_MS)),
     ])
+}
+
+/// Lists the stops whose longest pause is over the target, each with the longest sync of the disk probe.
+fn describe_slow_stops(stops: &[Round]) -> String {
+    let slow = stops.iter().filter_map(|stop| {
+        let pause_ms = stop.pauses.iter().max()?.as_secs_f64() * 1e3;
+        let sync_ms = stop.longest_sync.as_secs_f64() * 1e3;
+        (pause_ms > TRANSFER_MS).then(|| format!("pause {pause_ms:.0} ms, disk probe {sync_ms:.0} ms"))
+    });
+    let slow: Vec<_> = slow.collect();
+    if slow.is_empty() {
+        "no stop is over the target".to_owned()
+    } else {
+        format!("stops over the target: {}", slow.join("; "))
+    }
+}
+
+/// The measurements of one kill or stop.
+struct Round {
+    /// The longest write pause of each room whose leader was on the host.
+    pauses: Vec<Duration>,
+    /// The longest sync of the [`DiskProbe`] in the same time.
+    longest_sync: Duration,
+}
+
+fn histogram(rounds: &[Round]) -> Result<Histogram<u64>> {
+    let mut pauses = Histogram::new_with_bounds(1, LONGEST_US, 3)?;
+    for pause in rounds.iter().flat_map(|round| &round.pauses) {
+        pauses.saturating_record(pause.as_micros() as u64);
+    }
+    Ok(pauses)
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -72,20 +107,18 @@ enum Event {
 }
 
 #[expect(clippy::print_stdout, reason = "the benchmark prints its progress")]
-async fn rounds(bench: &mut Bench, count: usize, event: Event) -> Result<Histogram<u64>> {
-    let mut pauses = Histogram::new_with_bounds(1, LONGEST_US, 3)?;
+async fn rounds(bench: &mut Bench, count: usize, event: Event) -> Result<Vec<Round>> {
+    let mut rounds = Vec::new();
     for number in 0..count {
         println!("round {} of {count}", number + 1);
         let round = tokio::time::timeout(ROUND_WITHIN, round(bench, number, event)).await;
-        for pause in round.with_context(|| format!("round {number}: a room stands still"))?? {
-            pauses.saturating_record(pause.as_micros() as u64);
-        }
+        rounds.push(round.with_context(|| format!("round {number}: a room stands still"))??);
     }
-    Ok(pauses)
+    Ok(rounds)
 }
 
-/// Kills or stops one host. Returns the longest write pause for each room whose leader was on that host.
-async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Duration>> {
+/// Kills or stops one host, measures the pauses, and starts the host again.
+async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Round> {
     let mut writers = Vec::new();
     for room in 0..ROOMS {
         writers.push(Writer::start(bench, &format!("available-{room}")).await?);
@@ -100,6 +133,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Dur
             struck.push(writer);
         }
     }
+    let disk = DiskProbe::start(bench.cluster.folder())?;
     struck.iter().for_each(|writer| writer.reset());
     match event {
         Event::Kill => bench.cluster.kill_host(victim)?,
@@ -111,12 +145,13 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Vec<Dur
         reach(&progress, progress.events() + AFTER).await;
         pauses.push(progress.longest_gap().0);
     }
+    let longest_sync = disk.longest_sync().await?;
     for writer in writers {
         writer.end().await?;
     }
     bench.cluster.start_host(victim)?;
     bench.wait_until_hosts_caught_up().await?;
-    Ok(pauses)
+    Ok(Round { pauses, longest_sync })
 }
 
 /// A session that keeps one send in flight.
@@ -177,6 +212,19 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
+
+    #[test]
+    fn only_stops_over_the_target_are_listed_with_the_disk_probe() {
+        let stop = |pauses: &[u64], sync| Round {
+            pauses: pauses.iter().copied().map(Duration::from_millis).collect(),
+            longest_sync: Duration::from_millis(sync),
+        };
+        assert_eq!(describe_slow_stops(&[stop(&[20, 50], 3), stop(&[], 90)]), "no stop is over the target");
+        assert_eq!(
+            describe_slow_stops(&[stop(&[20, 190], 180), stop(&[30], 4), stop(&[51], 5)]),
+            "stops over the target: pause 190 ms, disk probe 180 ms; pause 51 ms, disk probe 5 ms"
+        );
+    }
 
     #[test]
     fn hosts_are_caught_up_when_applied_indexes_match() {

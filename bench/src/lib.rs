@@ -10,6 +10,7 @@ pub mod availability;
 pub mod bench;
 pub mod commit;
 pub mod curves;
+pub mod disk_probe;
 pub mod document;
 pub mod fan_out;
 pub mod flags;
