@@ -246,6 +246,19 @@ async fn change_during_a_round_reaches_watchers_that_had_their_turn_or_have_just
 }
 
 #[tokio::test(start_paused = true)]
+async fn rounds_follow_each_other_while_changes_keep_coming() {
+    let hub = Hub::default();
+    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    for revision in 2..6 {
+        hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
+        for (listening, wake) in &mut crowd {
+            wait_for_wake_up(wake).await;
+            assert_eq!(revisions(listening).1, [revision]);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn wake_up_is_not_delayed_in_other_channels_or_by_watchers_of_other_keys() {
     for (channel, wanted) in [(Channel::Messages, true), (Channel::State, false)] {
         let hub = Hub::default();
