@@ -22,6 +22,7 @@
 //! session that must send them before a reply does not wait.
 
 mod pacer;
+mod wake;
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -31,9 +32,8 @@ use conclave_proto::events::EncodedEvent;
 use conclave_types::{DocumentNumber, DocumentPath, EntryKey, Revision, RoomUid, SessionId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until};
 
-use pacer::{Pacer, Wake};
+use pacer::Pacer;
 
 /// Limits on the number and the total size of the recent events that a channel keeps in memory for slow listeners.
 pub const RING_EVENTS: usize = 8_192;
@@ -243,9 +243,7 @@ impl Hub {
         let channels = self.channels.read();
         for (_, state) in channels.iter().filter(|((of, _), _)| *of == room) {
             state.ended.store(true, Ordering::Release);
-            let members = state.members.read();
-            mark_pending(&members);
-            wake_pending(&members);
+            wake::all(&state.members.read());
         }
     }
 
@@ -274,58 +272,12 @@ impl Hub {
         }
         let Some(last) = last else { return 0 };
         if channel == Channel::State {
-            wake_with_pacing(&state, &members, bytes);
+            wake::with_pacing(&state, &members, bytes);
         } else {
-            wake(&members);
+            wake::idle(&members);
         }
         members.iter().filter(|member| member.listener.may_see(&last)).count()
     }
-}
-
-fn wake(members: &[Arc<Member>]) {
-    for member in members {
-        if !member.pending.swap(true, Ordering::AcqRel) {
-            member.wake.notify_one();
-        }
-    }
-}
-
-/// Makes newly published events of size `bytes` readable, and wakes the listeners when the channel's [`Pacer`] says so.
-fn wake_with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
-    // Mark the listeners before asking the pacer, so that a round that is in progress sees the marks.
-    mark_pending(members);
-    let decision = state.ring.lock().pacer.published(Instant::now(), bytes);
-    match decision {
-        Wake::AllNow => wake_pending(members),
-        Wake::InRound { steps } => drop(tokio::spawn(wake_in_rounds(state.clone(), steps))),
-        Wake::Nobody => {}
-    }
-}
-
-/// Wakes the listeners in rounds, until the channel is no longer busy. The first round has `steps` steps.
-async fn wake_in_rounds(state: Arc<ChannelState>, mut steps: u32) {
-    loop {
-        let (begun, members) = (Instant::now(), state.members.read().clone());
-        for step in 1..=steps {
-            let woken_after = |step| members.len() * step as usize / steps as usize;
-            wake_pending(&members[woken_after(step - 1)..woken_after(step)]);
-            sleep_until(begun + pacer::STEP * step).await;
-        }
-        let decision = state.ring.lock().pacer.round_ended(Instant::now());
-        match decision {
-            Wake::AllNow => return wake_pending(&state.members.read()),
-            Wake::InRound { steps: next } => steps = next,
-            Wake::Nobody => return,
-        }
-    }
-}
-
-fn mark_pending(members: &[Arc<Member>]) {
-    members.iter().for_each(|member| member.pending.store(true, Ordering::SeqCst));
-}
-
-fn wake_pending(members: &[Arc<Member>]) {
-    members.iter().filter(|member| member.pending.load(Ordering::SeqCst)).for_each(|member| member.wake.notify_one());
 }
 
 /// Result of [`ListenerHandle::take`].

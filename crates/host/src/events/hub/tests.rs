@@ -3,6 +3,7 @@
 use conclave_proto::v1;
 use conclave_types::{RoomNumber, Slot};
 use futures::FutureExt;
+use tokio::time::Instant;
 
 use super::*;
 
