@@ -40,7 +40,8 @@ const TRANSFER_MS: f64 = 50.0;
 
 /// Measures write pauses while repeatedly sending SIGKILL to a host that leads one of the rooms.
 pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
-    let pauses = histogram(&rounds(bench, KILLS, Event::Kill).await?)?;
+    let kills = rounds(bench, KILLS, Event::Kill).await?;
+    let pauses = histogram(&kills)?;
     let ms = |quantile| pauses.value_at_quantile(quantile) as f64 / 1e3;
     let config = format!("shards={SHARDS},rooms led there");
     let detail = format!("{} rooms in {KILLS} kills; longest {:.0} ms", pauses.len(), ms(1.0));
@@ -49,7 +50,9 @@ pub async fn failover(bench: &mut Bench) -> Result<Vec<Row>> {
             .latency(&pauses)
             .detail(detail)
             .target(Target::AtMost(KILL_MEDIAN_MS)),
-        Row::new("leader killed, pause of writes: p99", &config, ms(0.99), "ms").target(Target::AtMost(KILL_P99_MS)),
+        Row::new("leader killed, pause of writes: p99", &config, ms(0.99), "ms")
+            .detail(describe_slow_rounds(&kills, KILL_P99_MS))
+            .target(Target::AtMost(KILL_P99_MS)),
     ])
 }
 
@@ -64,23 +67,23 @@ pub async fn transfer(bench: &mut Bench) -> Result<Vec<Row>> {
     Ok(vec![
         Row::new("planned transfer, pause of writes: median", &config, ms(0.5), "ms").latency(&pauses).detail(detail),
         Row::new("planned transfer, pause of writes: p99", &config, ms(0.99), "ms")
-            .detail(describe_slow_stops(&stops))
+            .detail(describe_slow_rounds(&stops, TRANSFER_MS))
             .target(Target::AtMost(TRANSFER_MS)),
     ])
 }
 
-/// Lists the stops whose longest pause is over the target, each with the longest sync of the disk probe.
-fn describe_slow_stops(stops: &[Round]) -> String {
-    let slow = stops.iter().filter_map(|stop| {
-        let pause_ms = stop.pauses.iter().max()?.as_secs_f64() * 1e3;
-        let sync_ms = stop.longest_sync.as_secs_f64() * 1e3;
-        (pause_ms > TRANSFER_MS).then(|| format!("pause {pause_ms:.0} ms, disk probe {sync_ms:.0} ms"))
+/// Lists the rounds whose longest pause is over the target, each with the longest sync of the disk probe.
+fn describe_slow_rounds(rounds: &[Round], target_ms: f64) -> String {
+    let slow = rounds.iter().filter_map(|round| {
+        let pause_ms = round.pauses.iter().max()?.as_secs_f64() * 1e3;
+        let sync_ms = round.longest_sync.as_secs_f64() * 1e3;
+        (pause_ms > target_ms).then(|| format!("pause {pause_ms:.0} ms, disk probe {sync_ms:.0} ms"))
     });
     let slow: Vec<_> = slow.collect();
     if slow.is_empty() {
-        "no stop is over the target".to_owned()
+        "no round is over the target".to_owned()
     } else {
-        format!("stops over the target: {}", slow.join("; "))
+        format!("rounds over the target: {}", slow.join("; "))
     }
 }
 
@@ -214,15 +217,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_stops_over_the_target_are_listed_with_the_disk_probe() {
+    fn only_rounds_over_the_target_are_listed_with_the_disk_probe() {
         let stop = |pauses: &[u64], sync| Round {
             pauses: pauses.iter().copied().map(Duration::from_millis).collect(),
             longest_sync: Duration::from_millis(sync),
         };
-        assert_eq!(describe_slow_stops(&[stop(&[20, 50], 3), stop(&[], 90)]), "no stop is over the target");
+        assert_eq!(describe_slow_rounds(&[stop(&[20, 50], 3), stop(&[], 90)], 50.0), "no round is over the target");
         assert_eq!(
-            describe_slow_stops(&[stop(&[20, 190], 180), stop(&[30], 4), stop(&[51], 5)]),
-            "stops over the target: pause 190 ms, disk probe 180 ms; pause 51 ms, disk probe 5 ms"
+            describe_slow_rounds(&[stop(&[20, 190], 180), stop(&[30], 4), stop(&[51], 5)], 50.0),
+            "rounds over the target: pause 190 ms, disk probe 180 ms; pause 51 ms, disk probe 5 ms"
         );
     }
 
