@@ -164,6 +164,49 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
     .await
 }
 
+/// A crash of all hosts just after the founding can leave a majority of folders without the cluster id. The test gets
+/// such folders by putting back the identity files that two hosts wrote before the founding.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_that_crashed_before_recording_the_cluster_id_start_as_themselves() -> Result<()> {
+    within(async {
+        let mut cluster = Cluster::start(3, 4).await?;
+        cluster.kill_hosts(&[0, 1, 2])?;
+        let mut early_identities = Vec::new();
+        for host in 0..3 {
+            fs::create_dir_all(cluster.data_folder(host))?;
+            cluster.wipe_host(host)?;
+        }
+        // The founding waits for host 2.
+        for host in 0..2 {
+            let data = cluster.data_folder(host);
+            cluster.start_host(host)?;
+            eventually("a store", || async { identity(&data, "store_begun") }).await?;
+            let file = data.join("conclave-identity");
+            early_identities.push((fs::read(&file)?, file));
+        }
+        cluster.start_host(2)?;
+        cluster.restart_gateway()?;
+        let client = cluster.client_with_room("ada", "kept").await?;
+        send(&client, 5).await?;
+        wait_until_cluster_id_is_recorded(&cluster.data_folder(2)).await?;
+        cluster.kill_hosts(&[0, 1])?;
+        for (content, file) in early_identities {
+            fs::write(file, content)?;
+        }
+
+        for host in 0..2 {
+            ensure!(identity(&cluster.data_folder(host), "cluster").is_err(), "host {host} knows its cluster");
+            cluster.start_host(host)?;
+        }
+        for host in 0..3 {
+            rebuilt(&cluster, host, FIRST).await?;
+        }
+        ensure!(size(&client).await? == 5, "not everything acknowledged is there");
+        Ok(())
+    })
+    .await
+}
+
 /// Waits until a host has recorded the cluster id in its data folder. A cluster serves requests as soon as a majority
 /// of its hosts is initialised, so a successful request does not prove that this host has the id.
 async fn wait_until_cluster_id_is_recorded(folder: &Path) -> Result<()> {

@@ -23,12 +23,19 @@ const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between the warnings of a host that cannot take a place yet.
 const WARN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// True if the folder has no identity yet, or has never been listed in a cluster.
+/// True if the folder has no identity yet, or has not recorded a cluster id.
 pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
     match DataFolder::open_existing_node_folder(path, token) {
         Ok(folder) => folder.cluster().is_none(),
         Err(error) => matches!(error, FolderError::Unknown { .. }),
     }
+}
+
+/// True if the table lists the folder's own node. A host records the cluster id only after it has been listed, so a
+/// crash can leave a folder that looks new and already holds votes and acknowledged writes. That host must start as
+/// itself: the groups that it would [wait for](wait_until_place_can_be_taken) may need exactly this folder.
+pub fn is_listed(path: &Path, token: &ClusterToken, table: &ClusterTable) -> bool {
+    DataFolder::open_existing_node_folder(path, token).is_ok_and(|folder| table.node(folder.node()).is_some())
 }
 
 /// Asks each seed once for its table, and returns the newest. Returns `None` if no seed that answers has a cluster.
@@ -121,6 +128,7 @@ mod tests {
     use crate::identity::Origin;
     use crate::identity::store::FIRST_STORE;
     use crate::identity::tests::{founder, token};
+    use crate::table::Node;
     use crate::table::tests::sample;
 
     #[test]
@@ -136,6 +144,21 @@ mod tests {
             assert_eq!((folder.node(), folder.store()), (NodeUuid([2; 16]), 5_001), "also if the clock is behind");
         }
         assert!(!is_new(root.path(), &token()));
+    }
+
+    #[test]
+    fn folder_that_is_listed_but_lacks_the_cluster_id_keeps_its_node_and_its_store() {
+        let root = tempfile::tempdir().unwrap();
+        let mut table = sample();
+        assert!(!is_listed(root.path(), &token(), &table));
+        let folder = DataFolder::open(root.path(), &token(), founder()).unwrap();
+        assert!(!is_listed(root.path(), &token(), &table));
+        let node = folder.node();
+        let listed = table.nodes.remove(&NodeUuid([2; 16])).unwrap();
+        table.nodes.insert(node, Node { node, ..listed });
+        assert!(is_new(root.path(), &token()) && is_listed(root.path(), &token(), &table));
+        folder.enter_cluster(&table, "host-2:7000", 1_000).unwrap();
+        assert_eq!((folder.node(), folder.store(), folder.cluster()), (node, FIRST_STORE, Some(table.cluster)));
     }
 
     #[test]

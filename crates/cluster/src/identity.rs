@@ -224,11 +224,15 @@ impl DataFolder {
     /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then becomes
     /// that node, with a higher store number, so the cluster rebuilds the node's replicas as after any loss of a store.
     /// A founder always gets a higher store number, because its first store stands for a vote in the founding.
+    ///
+    /// If the table lists the folder's own node, the folder keeps its store and only records the cluster id.
     pub fn enter_cluster(&self, table: &ClusterTable, advertise: &str, unix_seconds: u32) -> Result<(), FolderError> {
         let predecessor = table.present_nodes().find(|node| node.address == advertise);
         self.identity.change(|record| {
-            let is_known = record.cluster.is_some() || table.node(record.node).is_some();
-            if is_known || predecessor.is_none() && record.origin == Origin::Joined {
+            if table.node(record.node).is_some() {
+                record.cluster.get_or_insert(table.cluster);
+            }
+            if record.cluster.is_some() || predecessor.is_none() && record.origin == Origin::Joined {
                 return Ok(());
             }
             if let Some(predecessor) = predecessor {

@@ -92,6 +92,9 @@ async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>
         arrival::check_address_is_free(&client, &advertise.to_string()).await?;
     }
     let Some(table) = origin::wait_for_cluster(config, &client).await else { return Ok(None) };
+    if arrival::is_listed(&config.data, &config.cluster.token, &table) {
+        return Ok(Some(table));
+    }
     let address = config.advertise.as_ref().unwrap_or(&config.listen).to_string();
     Ok(Some(arrival::wait_until_place_can_be_taken(&client, table, &address).await))
 }
