@@ -83,9 +83,15 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
     };
     let mut cluster = Cluster::start(3, options).await;
     let last = propose_entries(&cluster, 300).await;
-    for replica in cluster.running() {
-        let purged = || cluster.group(replica).status().purged.is_some_and(|purged| purged + 60 > last);
-        cluster.until("a purge", purged).await;
+    // A purge keeps the entries that a slow follower lacks at that moment, and only further entries cause another purge.
+    let has_purged = |replica| cluster.group(replica).status().purged.is_some_and(|purged| purged >= last);
+    let mut newest = last;
+    while !cluster.running().into_iter().all(has_purged) {
+        assert!(newest < last + 1_000, "entries that all replicas have are not purged: {:?}", cluster.statuses());
+        newest = propose_entries(&cluster, 20).await;
+        for replica in cluster.running() {
+            cluster.applied(replica, newest).await;
+        }
     }
 
     let (leader, _) = cluster.leader().await;
