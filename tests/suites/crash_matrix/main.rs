@@ -5,6 +5,7 @@
 //!
 //! | crash | test |
 //! |---|---|
+//! | while the hosts found the cluster | [`founding::a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up`] |
 //! | after log write, before sync | [`log::power_cut_before_log_sync_loses_no_acknowledged_write`] |
 //! | after sync, before callback | [`log::a_synced_entry_survives_a_follower_power_cut`] |
 //! | vote written, not synced | [`log::power_cut_before_vote_sync_loses_no_acknowledged_write`] |
@@ -13,7 +14,7 @@
 //! | during snapshot receive | [`snapshots::a_partly_received_snapshot_is_deleted_after_a_crash`] |
 //! | during ingest | [`snapshots::snapshot_install_is_atomic_under_a_power_cut`] |
 //! | after ingest, before openraft purges | [`snapshots::power_cut_right_after_snapshot_install_loses_nothing`] |
-//! | during destroy | none: no code destroys a shard's replica yet |
+//! | while a replica is erased | no crash point: `crates/raft/tests/cluster/erase.rs` cuts the power after an erasure, and the simulation crashes hosts during moves |
 //! | document compaction swap | [`documents::document_is_intact_after_a_crash_before_or_after_compaction_replaces_its_updates`] |
 //! | end of the log torn | [`damage::a_torn_log_tail_is_not_treated_as_corruption`] |
 //! | middle of the log corrupt | [`damage::a_host_whose_log_is_corrupt_is_rebuilt`] |
@@ -26,6 +27,7 @@
 
 mod damage;
 mod documents;
+mod founding;
 mod leaders;
 mod log;
 mod snapshots;

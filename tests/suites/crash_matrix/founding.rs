@@ -1,0 +1,82 @@
+//! Crash tests for the first second of a cluster, in which each host writes its identity, its store and its first logs.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use conclave_tests::evidence::size;
+use conclave_tests::receipts::Receipts;
+use conclave_tests::site::{Site, enclosed};
+use conclave_workload::dice::{Dice, seed_of_run};
+use conclave_workload::patience::READY_WITHIN;
+use tokio::time::{interval, sleep, timeout};
+
+use super::{ALL, ROOM, layout_with_disk_images};
+
+/// Number of clusters to found. Each gets one power cut.
+const CUTS: u64 = 4;
+const CUTS_VARIABLE: &str = "CONCLAVE_FOUNDING_CUTS";
+/// Maximum random delay from a step of the founding to the power cut. It is about the time between two steps.
+const LONGEST_DELAY: Duration = Duration::from_millis(120);
+/// Time that each cut adds to the test's timeout. It is longer than any single wait, so that the error names that wait.
+const CUT_WITHIN: Duration = Duration::from_secs(90);
+
+/// A step of the founding that a test can see from outside.
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// A file of this name is in the data folder.
+    Wrote(&'static str),
+    Logged(&'static str),
+}
+
+const STEPS: [Step; 4] = [
+    Step::Wrote("conclave-identity"),
+    Step::Wrote("store/CURRENT"),
+    Step::Logged("initialised the metadata group"),
+    Step::Logged("created the cluster"),
+];
+
+#[test]
+fn a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up() {
+    let name = "founding::a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up";
+    let cuts = size(CUTS_VARIABLE, CUTS);
+    enclosed(name, &layout_with_disk_images().needs(), CUT_WITHIN * cuts as u32, || async {
+        let seed = seed_of_run("founding");
+        let mut dice = Dice::new(seed);
+        for (cut, step) in (0..cuts).zip(STEPS.into_iter().cycle()) {
+            let delay = dice.time(LONGEST_DELAY);
+            let mut site = Site::start(layout_with_disk_images())?;
+            cut_power_and_restart(&mut site, step, delay).await.with_context(|| {
+                format!("seed {seed}, cut {cut}, {delay:?} after {step:?}\n{}", site.cluster().last_lines(30))
+            })?;
+        }
+        Ok(())
+    });
+}
+
+async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> Result<()> {
+    timeout(READY_WITHIN, wait_until_any_host_reaches(site, step)).await.context("no host reached the step")?;
+    // This sleep picks a random moment. It does not wait for a condition.
+    sleep(delay).await;
+    site.cut_power(&ALL)?;
+    ALL.into_iter().try_for_each(|host| site.start_host(host))?;
+    let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
+    receipts.send(3).await?;
+    site.wait_until_replicated(READY_WITHIN).await?;
+    ensure!(site.endings().is_empty(), "a host exited: {:?}", site.endings());
+    for host in ALL {
+        ensure!(!site.cluster().host_log(host).contains("must not be used again"), "host {host} gave up its store");
+    }
+    receipts.settle(&[]).await
+}
+
+/// Looks every millisecond, because the steps follow each other faster than the usual interval between two polls.
+async fn wait_until_any_host_reaches(site: &Site, step: Step) {
+    let has_reached = |host| match step {
+        Step::Wrote(file) => site.data(host).join(file).exists(),
+        Step::Logged(text) => site.cluster().host_log(host).contains(text),
+    };
+    let mut look = interval(Duration::from_millis(1));
+    while !ALL.into_iter().any(has_reached) {
+        look.tick().await;
+    }
+}
