@@ -14,12 +14,14 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
-use crate::{checkout, layering, setup, space};
+use crate::quick_build::QuickBuild;
+use crate::{checkout, setup, space};
 
 pub struct Cargo {
     root: PathBuf,
     target: PathBuf,
     compilers: Vec<(&'static str, &'static str)>,
+    quick_build: Option<QuickBuild>,
 }
 
 /// Selects all packages except two: the simulation, which needs different features of shared dependencies, and the
@@ -35,24 +37,6 @@ pub const SUITES: &str = "conclave-tests";
 /// Compiler flags that make the simulation deterministic: Tokio accepts a seed, and randomness comes from a function
 /// that the simulation can replace.
 const SIMULATION_FLAGS: &str = "--cfg tokio_unstable --cfg getrandom_backend=\"linux_getrandom\"";
-
-/// Environment variable that trades run speed for compile speed. If it is set, workspace crates get little or no
-/// optimisation and no debug information. Third-party crates keep their settings, so they need no rebuild.
-const QUICK_BUILD: &str = "CONCLAVE_QUICK_BUILD";
-/// Crates that mostly wait for the processes they start. They are not optimised when [`QUICK_BUILD`] is set.
-const WAITING: [&str; 5] = ["conclave-bench", "conclave-cli", "conclave-fuzz", "conclave-testkit", SUITES];
-
-/// Returns the cargo options that lower the optimisation of `profile`, or none unless [`QUICK_BUILD`] is set. The
-/// options name each workspace crate, because a profile-wide setting would also apply to third-party crates.
-fn quick_build_options(profile: &str) -> Vec<String> {
-    let crates = layering::names().filter(|_| std::env::var_os(QUICK_BUILD).is_some());
-    let settings = crates.flat_map(|name| {
-        let level = if WAITING.contains(&name) { 0 } else { 1 };
-        let package = format!("profile.{profile}.package.{name}");
-        [format!("{package}.opt-level={level}"), format!("{package}.debug=false")]
-    });
-    settings.flat_map(|setting| ["--config".to_owned(), setting]).collect()
-}
 
 /// A variant of the workspace's build.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +92,8 @@ impl Cargo {
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")?;
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
-        let cargo = Cargo { root, target, compilers: setup::compilers() };
+        let quick_build = QuickBuild::if_wanted(&tools_beside(&target))?;
+        let cargo = Cargo { root, target, compilers: setup::compilers(), quick_build };
         checkout::claim(&cargo.root, &cargo.simulation_target_directory())?;
         Ok(cargo)
     }
@@ -131,10 +116,11 @@ impl Cargo {
     /// Returns a `cargo <subcommand>` command for the workspace, without the package variables inherited from the
     /// parent cargo.
     pub fn command(&self, subcommand: &str) -> Command {
-        self.command_with_options(&quick_build_options("release"), subcommand)
+        self.command_with_quick_build_of(Some("release"), subcommand)
     }
 
-    fn command_with_options(&self, options: &[String], subcommand: &str) -> Command {
+    /// If the quick build is switched on, it applies to `profile`.
+    fn command_with_quick_build_of(&self, profile: Option<&str>, subcommand: &str) -> Command {
         let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
@@ -142,12 +128,10 @@ impl Cargo {
                 command.env_remove(&*name);
             }
         }
-        command
-            .args(options)
-            .arg(subcommand)
-            .current_dir(&self.root)
-            .env("CARGO_TARGET_DIR", &self.target)
-            .stdin(Stdio::null());
+        if let Some((quick_build, profile)) = self.quick_build.as_ref().zip(profile) {
+            quick_build.apply(&mut command, profile);
+        }
+        command.arg(subcommand).current_dir(&self.root).env("CARGO_TARGET_DIR", &self.target).stdin(Stdio::null());
         command.envs(self.compilers.iter().copied());
         command
     }
@@ -171,7 +155,7 @@ impl Cargo {
 
     /// Returns a `cargo <subcommand>` command for the simulation, with its own flags, profile and target directory.
     pub fn simulation(&self, subcommand: &str) -> Command {
-        let mut command = self.command_with_options(&quick_build_options("simulation"), subcommand);
+        let mut command = self.command_with_quick_build_of(Some("simulation"), subcommand);
         command.args(["--profile", "simulation", "-p", SIMULATION, "--features", "inject", "--locked"]);
         command.env("RUSTFLAGS", SIMULATION_FLAGS).env("CARGO_TARGET_DIR", self.simulation_target_directory());
         command
@@ -228,7 +212,7 @@ impl Cargo {
     /// The build reuses this workspace's compiled third-party crates. Cargo runs from this workspace's folder, so that
     /// the other checkout's cargo configuration does not change how RocksDB is built.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
-        let mut command = self.command_with_options(&[], "build");
+        let mut command = self.command_with_quick_build_of(None, "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
@@ -285,7 +269,7 @@ impl Cargo {
 
     /// Returns the folder for tools that are built from other projects' sources.
     pub fn tools(&self) -> PathBuf {
-        self.target.with_file_name("tools")
+        tools_beside(&self.target)
     }
 
     /// Returns the output folder for release archives and packages.
@@ -302,6 +286,10 @@ impl Cargo {
         }
         serde_json::from_slice(&output.stdout).context("cannot read what cargo metadata wrote")
     }
+}
+
+fn tools_beside(target: &Path) -> PathBuf {
+    target.with_file_name("tools")
 }
 
 fn target_directory() -> Result<PathBuf> {

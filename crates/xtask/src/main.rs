@@ -25,6 +25,7 @@ mod packages;
 mod page;
 mod programs;
 mod prose;
+mod quick_build;
 mod released;
 mod repeat;
 mod reports;

@@ -1,0 +1,101 @@
+//! Trades run speed for compile speed, for a machine that builds everything once and then runs the tests.
+//!
+//! Workspace crates get little or no optimisation and no debug information, and test executables get no optimisation.
+//! Third-party crates keep their settings, so they need no rebuild.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::cargo::SUITES;
+use crate::layering;
+
+/// Environment variable that switches the quick build on.
+const VARIABLE: &str = "CONCLAVE_QUICK_BUILD";
+/// Crates that mostly wait for other processes. They are not optimised at all.
+const WAITING: [&str; 7] = [
+    "conclave-bench",
+    "conclave-cli",
+    "conclave-fuzz",
+    "conclave-mesh",
+    "conclave-mesh-cli",
+    "conclave-testkit",
+    SUITES,
+];
+
+/// Wrapper around the compiler that builds test executables without optimisation. A cargo profile cannot do this,
+/// because it gives a crate's library and its tests the same settings. Without optimisation, the compiler would turn
+/// debug assertions on by default. The wrapper puts its own setting first, so that a profile can still turn them on.
+///
+/// The script needs bash. Debian's `sh` drops variables with a hyphen in their name, and cargo sets such variables.
+const WRAPPER: &str = r#"#!/usr/bin/env bash
+compiler=$1
+shift
+for argument; do
+    [ "$argument" = --test ] && exec "$compiler" -C debug-assertions=off "$@" -C opt-level=0
+done
+exec "$compiler" "$@"
+"#;
+
+#[derive(Debug)]
+pub struct QuickBuild {
+    wrapper: PathBuf,
+}
+
+impl QuickBuild {
+    /// Returns `None` unless the environment asks for the quick build.
+    pub fn if_wanted(tools: &Path) -> Result<Option<QuickBuild>> {
+        std::env::var_os(VARIABLE).map(|_| QuickBuild::install(tools)).transpose()
+    }
+
+    /// Writes the wrapper into `tools`. Cargo rebuilds a crate if the wrapper's path changes, so the wrapper must not be
+    /// in the checkout.
+    fn install(tools: &Path) -> Result<QuickBuild> {
+        let wrapper = tools.join("rustc-with-unoptimised-tests");
+        if !fs::read_to_string(&wrapper).is_ok_and(|present| present == WRAPPER) {
+            let next = wrapper.with_extension(std::process::id().to_string());
+            fs::create_dir_all(tools)
+                .and_then(|()| fs::write(&next, WRAPPER))
+                .and_then(|()| fs::set_permissions(&next, fs::Permissions::from_mode(0o755)))
+                .and_then(|()| fs::rename(&next, &wrapper))
+                .with_context(|| format!("cannot write {}", wrapper.display()))?;
+        }
+        Ok(QuickBuild { wrapper })
+    }
+
+    /// Lowers the optimisation of `profile` in a cargo command that has no subcommand yet. The options name each
+    /// workspace crate, because a profile-wide setting would also apply to third-party crates.
+    pub fn apply(&self, cargo: &mut Command, profile: &str) {
+        for name in layering::names() {
+            let level = if WAITING.contains(&name) { 0 } else { 1 };
+            let package = format!("profile.{profile}.package.{name}");
+            cargo.arg("--config").arg(format!("{package}.opt-level={level}"));
+            cargo.arg("--config").arg(format!("{package}.debug=false"));
+        }
+        cargo.env("RUSTC_WORKSPACE_WRAPPER", &self.wrapper);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the arguments that the wrapper passes to the compiler.
+    fn passed_on(arguments: &[&str]) -> String {
+        let output = Command::new("bash").args(["-c", WRAPPER, "wrapper", "echo"]).args(arguments).output().unwrap();
+        String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
+    }
+
+    #[test]
+    fn wrapper_lowers_the_optimisation_of_test_executables_only() {
+        assert_eq!(passed_on(&["lib.rs", "-Copt-level=1"]), "lib.rs -Copt-level=1");
+        assert_eq!(passed_on(&["a --test b.rs"]), "a --test b.rs");
+        assert_eq!(
+            passed_on(&["lib.rs", "--test", "-Copt-level=1"]),
+            "-C debug-assertions=off lib.rs --test -Copt-level=1 -C opt-level=0"
+        );
+    }
+}
