@@ -5,6 +5,7 @@
 //! executable is stopped and reported without blocking the others.
 
 mod acceptance;
+mod durations;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -18,6 +19,7 @@ use crate::packages::Pins;
 use crate::programs::{CARGO_DENY, GRPCURL, GRPCURL_VARIABLE};
 use crate::tally::Tally;
 use crate::{clients, deny, layering, packages, released};
+use durations::Durations;
 
 /// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that the results are still printed.
 const RUN_LIMIT: Duration = Duration::from_secs(80 * 60);
@@ -56,13 +58,15 @@ struct Run<'a> {
     deadline: Instant,
     tally: Tally,
     failures: Vec<String>,
+    durations: Durations,
 }
 
 /// Runs the tests whose names contain one of the filters, or all tests if there is no filter.
 pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     let deadline = Instant::now() + RUN_LIMIT;
+    let durations = Durations::starting_at(Instant::now());
     cargo.ensure_disk_space()?;
-    let mut run = Run { cargo, filters, deadline, tally: Tally::default(), failures: Vec::new() };
+    let mut run = Run { cargo, filters, deadline, tally: Tally::default(), failures: Vec::new(), durations };
     run.layering()?;
     run.third_party_rules()?;
     run.run_pure_crate_tests()?;
@@ -76,6 +80,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
         run.documentation()?;
     }
     cargo.remember()?;
+    println!("{}", run.durations);
     for failure in &run.failures {
         println!("failed: {failure}");
     }
@@ -153,7 +158,8 @@ impl Run<'_> {
     /// Builds one variant of the workspace with one cargo call; returns `None` if that fails. The fault-injection
     /// binary is copied to `conclave-faults`.
     fn build(&mut self, build: Build) -> Result<Option<Artifacts>> {
-        println!("== building {}", if build == Build::Faults { "for faults" } else { "the product and all tests" });
+        let name = if build == Build::Faults { "building for faults" } else { "building the product and all tests" };
+        println!("== {name}");
         let mut messages = String::new();
         let end = bounded::run(self.cargo.build_command(build), self.limit(BUILD_LIMIT), |line| {
             messages.push_str(line);
@@ -163,6 +169,7 @@ impl Run<'_> {
             self.record(&format!("the build {}", reason(end)), Tally::ONE_FAILED, false);
             return Ok(None);
         }
+        self.durations.end_step(name, Instant::now());
         let mut artifacts = parse_artifacts(&messages);
         if build == Build::Faults {
             artifacts.binaries = vec![("conclave".to_owned(), self.cargo.copy_fault_injection_binary(&artifacts)?)];
@@ -173,6 +180,7 @@ impl Run<'_> {
     fn executables(&mut self, product: &Artifacts, faults: &Artifacts) -> Result<()> {
         let binaries = Binaries { product: product.binary("conclave"), faults: faults.binary("conclave") };
         let suite_dependencies = prepare_suite_dependencies(self.cargo);
+        self.durations.end_step("installing what the suites need", Instant::now());
         let mut tests: Vec<&TestExecutable> =
             product.tests.iter().filter(|test| !layering::PURE.contains(&test.package.as_str())).collect();
         tests.sort_by_key(|test| (test.package == PROCESS_SUITES, test.package.clone(), test.target.clone()));
@@ -251,6 +259,7 @@ impl Run<'_> {
 
     fn record(&mut self, title: &str, tally: Tally, succeeded: bool) {
         self.tally += tally;
+        self.durations.end_step(title, Instant::now());
         if !succeeded {
             self.failures.push(title.to_owned());
         }
