@@ -1,17 +1,13 @@
 //! Tests the early election after the transport has reported that a leader's process has ended.
 
-use std::time::Duration;
-
 use conclave_raft::RaftOptions;
 use conclave_types::{GroupId, ReplicaId};
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, GROUP, propose};
+use crate::harness::{Cluster, GROUP, LEASE, propose};
 
 const APPEND: u32 = 1;
 const PRE_VOTE: u32 = 3;
-/// Without an early election, no follower asks for votes before this lease has ended.
-const LEASE: Duration = Duration::from_millis(2_000);
 
 fn long_lease_options() -> RaftOptions {
     RaftOptions { election_timeout_min: LEASE / 2, election_timeout_max: LEASE, ..RaftOptions::default() }
@@ -91,7 +87,7 @@ async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_has_evid
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_evidence_at_one_follower_deposes_the_leader_neither_at_once_nor_later() {
-    let cluster = Cluster::start(3, RaftOptions::default()).await;
+    let cluster = Cluster::start(3, long_lease_options()).await;
     let (leader, followers) = settled_roles(&cluster).await;
     let before = cluster.leader().await;
     let asked = cluster.network.calls(PRE_VOTE);

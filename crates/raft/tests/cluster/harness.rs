@@ -22,6 +22,15 @@ pub const GROUP: GroupId = GroupId(3);
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The leader lease of [`steady_options`]. A follower that hears nothing starts an election after 1.5 to 2 leases.
+pub const LEASE: Duration = Duration::from_secs(2);
+
+/// Returns options for tests in which a leader must stay leader. A busy machine can stall the test process for longer
+/// than the lease of [`RaftOptions::for_tests`]. The leader then steps down, because its followers seem silent.
+pub fn steady_options() -> RaftOptions {
+    RaftOptions { election_timeout_min: LEASE / 2, election_timeout_max: LEASE, ..RaftOptions::for_tests() }
+}
+
 /// Test state machine that stores each payload under its log index, and replies with the index.
 pub struct Ledger {
     group: GroupId,
@@ -262,6 +271,16 @@ impl Cluster {
         let engine = self.kill(replica).await;
         engine.crash();
         engine
+    }
+
+    /// Tells all running hosts that the process of their leader has ended, so that they need not wait for its lease.
+    pub async fn report_gone_to_followers(&self, leader: u64) {
+        for follower in self.running() {
+            self.until("the follower watches", || self.network.watchers(follower, leader) > 0).await;
+        }
+        for follower in self.running() {
+            self.network.report_gone(follower, leader);
+        }
     }
 
     pub fn group(&self, replica: u64) -> Group {

@@ -10,7 +10,7 @@ use conclave_types::GroupId;
 use prost::Message;
 use tokio::task::JoinHandle;
 
-use crate::harness::{Cluster, GROUP, propose};
+use crate::harness::{Cluster, GROUP, LEASE, propose, steady_options};
 
 const SNAPSHOT_PART: u32 = 5;
 
@@ -46,7 +46,7 @@ impl Load {
 
 /// Returns options that purge the log after a few entries, forcing snapshots.
 fn fast_purging_options() -> RaftOptions {
-    RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..RaftOptions::for_tests() }
+    RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..steady_options() }
 }
 
 /// Starts three hosts, kills one, and writes until the others have purged entries that it lacks.
@@ -82,7 +82,7 @@ async fn assert_follower_catches_up(cluster: &Cluster, away: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_catches_up_by_log_while_writes_go_on() {
-    let options = RaftOptions { keep_log_entries: 1_000_000, keep_log_bytes: 1 << 30, ..RaftOptions::for_tests() };
+    let options = RaftOptions { keep_log_entries: 1_000_000, keep_log_bytes: 1 << 30, ..steady_options() };
     for bytes in [10, 20 << 10] {
         let mut cluster = Cluster::start(3, options.clone()).await;
         let (leader, _) = cluster.leader().await;
@@ -224,7 +224,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
 async fn follower_with_an_overloaded_store_delays_appends_and_starts_no_election() {
     // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.
     let (compact_after_entries, compact_after_bytes) = (1 << 40, 1 << 40);
-    let options = RaftOptions { compact_after_entries, compact_after_bytes, ..RaftOptions::for_tests() };
+    let options = RaftOptions { compact_after_entries, compact_after_bytes, ..steady_options() };
     let cluster = Cluster::start(3, options).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {
@@ -235,7 +235,7 @@ async fn follower_with_an_overloaded_store_delays_appends_and_starts_no_election
     cluster.hosts[&slow].engine.set_pressure(100);
     let load = Load::start(cluster.group(leader), 1_000);
     // Wait long enough that a follower could have started an election.
-    tokio::time::sleep(4 * cluster.options.election_timeout_max).await;
+    tokio::time::sleep(5 * LEASE / 2).await;
     assert_eq!(cluster.leader().await, (leader, term));
     assert_eq!(cluster.group(slow).status().last, Some(first));
 

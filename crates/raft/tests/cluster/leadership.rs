@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
 
 use conclave_proto::internal::v1::RaftAppendRequest;
 use conclave_raft::{
@@ -13,11 +12,11 @@ use futures::FutureExt;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, TIMEOUT, peer, propose};
+use crate::harness::{Cluster, LEASE, TIMEOUT, peer, propose, steady_options};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn initializing_a_group_a_second_time_is_refused() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     cluster.propose("first").await;
     assert!(cluster.group(1).is_initialized().await);
     let again = cluster.group(1).initialize([(ReplicaId(1), peer(1))].into()).await;
@@ -28,16 +27,15 @@ async fn initializing_a_group_a_second_time_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_is_faster_than_an_election() {
-    let cluster = Cluster::start(3, RaftOptions::default()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     cluster.propose("first").await;
     let (before, _) = cluster.leader().await;
     let begun = Instant::now();
     let target = cluster.group(before).transfer_leader().await.expect("followers have the whole log");
     let took = begun.elapsed();
     assert_ne!(target, ReplicaId(before));
-    // An election would take at least 1.5 s (leader lease plus election timeout). A faster change of leader shows that
-    // the transfer did not wait for an election timeout.
-    assert!(took < Duration::from_millis(500), "took {took:?}");
+    // An election would start only after the leader's lease has ended.
+    assert!(took < LEASE, "took {took:?}");
     let (after, _) = cluster.wait_for_leader_among(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");
 }
@@ -77,7 +75,7 @@ async fn new_leader_does_not_search_the_log_of_a_follower_that_has_all_entries()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_succeeds_during_concurrent_proposals() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     let (before, _) = cluster.leader().await;
     let group = cluster.group(before);
     let proposing = (0..8).map(|_| {
@@ -121,13 +119,13 @@ async fn transfer_to_chosen_targets_picks_only_a_target_that_is_a_nearly_caught_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     let (deposed, term) = cluster.leader().await;
     cluster.network.silence(deposed);
     let begun = Instant::now();
     let outcome = propose(&cluster.group(deposed), "in doubt").await;
     assert_eq!(outcome, Err(ProposeError::Unknown));
-    assert!(begun.elapsed() < Duration::from_secs(2), "told after {:?}", begun.elapsed());
+    assert!(begun.elapsed() < 2 * LEASE, "told after {:?}", begun.elapsed());
     assert_eq!(cluster.group(deposed).read_barrier().await, Err(ReadBarrierError::NoQuorum));
     let leadership = cluster.group(deposed).leadership().borrow().clone();
     assert!(matches!(leadership, Leadership::Follower { .. }), "{leadership:?}");
@@ -143,7 +141,7 @@ async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reconnecting_follower_does_not_depose_the_leader() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     let (leader, term) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     let asked = cluster.network.calls(3);
@@ -157,7 +155,7 @@ async fn reconnecting_follower_does_not_depose_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn read_barrier_makes_all_acknowledged_writes_visible() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     for round in 0..20 {
         let index = cluster.propose(&format!("{round}")).await;
         let (leader, _) = cluster.leader().await;
@@ -168,7 +166,7 @@ async fn read_barrier_makes_all_acknowledged_writes_visible() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_is_shut_down_can_be_opened_again() {
-    let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let mut cluster = Cluster::start(3, steady_options()).await;
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let group = cluster.group(leader);
@@ -185,7 +183,7 @@ async fn a_replica_that_is_shut_down_can_be_opened_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_stays_leader_while_disk_syncs_take_longer_than_the_election_timeout() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {
         cluster.applied(replica, first).await;
@@ -194,8 +192,8 @@ async fn leader_stays_leader_while_disk_syncs_take_longer_than_the_election_time
     cluster.disks_sync.send_replace(false);
     let group = cluster.group(leader);
     let proposed = tokio::spawn(async move { propose(&group, "slow").await });
-    // Wait for several election timeouts.
-    tokio::time::sleep(6 * cluster.options.election_timeout_max).await;
+    // Wait long enough that a follower could have started an election.
+    tokio::time::sleep(5 * LEASE / 2).await;
     assert!(!proposed.is_finished(), "nothing is acknowledged before it is synced");
     assert_eq!(cluster.leader().await, (leader, term));
     cluster.disks_sync.send_replace(true);

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
 use conclave_proto::internal::v1::RaftSnapshotPart;
 use conclave_raft::limits::MAX_SNAPSHOT_SENDS;
@@ -13,7 +12,7 @@ use conclave_types::{GroupId, ReplicaId};
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::harness::{Cluster, propose};
+use crate::harness::{Cluster, propose, steady_options};
 
 const SNAPSHOT_PART: u32 = 5;
 
@@ -32,7 +31,7 @@ async fn propose_entries(cluster: &Cluster, count: usize) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_at_the_entry_limit() {
-    let cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let cluster = Cluster::start(3, steady_options()).await;
     let last = propose_entries(&cluster, 1_000).await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
@@ -51,7 +50,7 @@ async fn log_is_purged_at_the_byte_limit() {
         keep_log_entries: 1_000_000,
         compact_after_bytes: 4 << 20,
         keep_log_bytes: 2 << 20,
-        ..RaftOptions::for_tests()
+        ..steady_options()
     };
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
@@ -79,7 +78,7 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
         compact_after_entries: 20,
         keep_log_entries: 1_000_000,
         keep_log_bytes: 1 << 30,
-        ..RaftOptions::for_tests()
+        ..steady_options()
     };
     let mut cluster = Cluster::start(3, options).await;
     let last = propose_entries(&cluster, 300).await;
@@ -136,7 +135,7 @@ async fn log_is_purged_at_the_byte_limit_across_restarts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
-    let mut cluster = Cluster::start(3, RaftOptions::for_tests()).await;
+    let mut cluster = Cluster::start(3, steady_options()).await;
     cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -160,7 +159,7 @@ async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_of_many_parts_is_transferred_completely() {
-    let options = RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..RaftOptions::for_tests() };
+    let options = RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..steady_options() };
     let mut cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -205,7 +204,7 @@ async fn cluster_whose_third_host_needs_snapshots(
 #[tokio::test(flavor = "multi_thread")]
 async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
     let groups: Vec<_> = (1..=4).map(GroupId).collect();
-    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, RaftOptions::for_tests()).await;
+    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, steady_options()).await;
     cluster.open(3, engine).await;
     let has_all = |group| cluster.applied_payloads_of(3, group) == cluster.applied_payloads_of(1, group);
     cluster.until("all snapshots are installed", || groups.iter().copied().all(has_all)).await;
@@ -240,13 +239,7 @@ impl SentParts {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
-    let options = RaftOptions {
-        // Host 1 wins the first elections, and long timeouts let it keep its leaderships.
-        election_timeout_min: Duration::from_secs(1),
-        election_timeout_max: Duration::from_secs(2),
-        snapshot_bytes_per_second: 8 << 20,
-        ..RaftOptions::for_tests()
-    };
+    let options = RaftOptions { snapshot_bytes_per_second: 8 << 20, ..steady_options() };
     // Even if hosts 1 and 2 share the leaderships, one of them owes more snapshots than it may send at once.
     let groups: Vec<_> = (1..).map(GroupId).take(2 * MAX_SNAPSHOT_SENDS + 1).collect();
     let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, options).await;
