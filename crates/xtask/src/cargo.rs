@@ -8,6 +8,7 @@
 //! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison`]).
 //! - `package-mesh` selects one package, and may build for another platform ([`crate::pack_mesh`]).
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -15,12 +16,12 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use crate::quick_build::QuickBuild;
-use crate::{checkout, setup, space};
+use crate::{checkout, compilers, space};
 
 pub struct Cargo {
     root: PathBuf,
     target: PathBuf,
-    compilers: Vec<(&'static str, &'static str)>,
+    compilers: Vec<(&'static str, OsString)>,
     quick_build: Option<QuickBuild>,
 }
 
@@ -92,8 +93,9 @@ impl Cargo {
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")?;
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
-        let quick_build = QuickBuild::if_wanted(&tools_beside(&target))?;
-        let cargo = Cargo { root, target, compilers: setup::compilers(), quick_build };
+        let tools = tools_beside(&target);
+        let quick_build = QuickBuild::if_wanted(&tools)?;
+        let cargo = Cargo { root, target, compilers: compilers::variables(&tools)?, quick_build };
         checkout::claim(&cargo.root, &cargo.simulation_target_directory())?;
         Ok(cargo)
     }
@@ -132,7 +134,7 @@ impl Cargo {
             quick_build.apply(&mut command, profile);
         }
         command.arg(subcommand).current_dir(&self.root).env("CARGO_TARGET_DIR", &self.target).stdin(Stdio::null());
-        command.envs(self.compilers.iter().copied());
+        command.envs(self.compilers.iter().cloned());
         command
     }
 

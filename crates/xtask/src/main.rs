@@ -10,6 +10,7 @@ mod checkout;
 mod checks;
 mod clients;
 mod comparison;
+mod compilers;
 mod deny;
 mod everything;
 mod kube;
@@ -35,6 +36,7 @@ mod sizes;
 mod space;
 mod tally;
 mod test_run;
+mod wrapper;
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};

@@ -3,15 +3,13 @@
 //! Workspace crates get little or no optimisation and no debug information, and test executables get no optimisation.
 //! Third-party crates keep their settings, so they need no rebuild.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::cargo::SUITES;
-use crate::layering;
+use crate::{layering, wrapper};
 
 /// Environment variable that switches the quick build on.
 const VARIABLE: &str = "CONCLAVE_QUICK_BUILD";
@@ -48,22 +46,10 @@ pub struct QuickBuild {
 impl QuickBuild {
     /// Returns `None` unless the environment asks for the quick build.
     pub fn if_wanted(tools: &Path) -> Result<Option<QuickBuild>> {
-        std::env::var_os(VARIABLE).map(|_| QuickBuild::install(tools)).transpose()
-    }
-
-    /// Writes the wrapper into `tools`. Cargo rebuilds a crate if the wrapper's path changes, so the wrapper must not be
-    /// in the checkout.
-    fn install(tools: &Path) -> Result<QuickBuild> {
-        let wrapper = tools.join("rustc-with-unoptimised-tests");
-        if !fs::read_to_string(&wrapper).is_ok_and(|present| present == WRAPPER) {
-            let next = wrapper.with_extension(std::process::id().to_string());
-            fs::create_dir_all(tools)
-                .and_then(|()| fs::write(&next, WRAPPER))
-                .and_then(|()| fs::set_permissions(&next, fs::Permissions::from_mode(0o755)))
-                .and_then(|()| fs::rename(&next, &wrapper))
-                .with_context(|| format!("cannot write {}", wrapper.display()))?;
+        if std::env::var_os(VARIABLE).is_none() {
+            return Ok(None);
         }
-        Ok(QuickBuild { wrapper })
+        Ok(Some(QuickBuild { wrapper: wrapper::install(tools, "rustc-with-unoptimised-tests", WRAPPER)? }))
     }
 
     /// Lowers the optimisation of `profile` in a cargo command that has no subcommand yet. The options name each

@@ -13,10 +13,6 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// The compiler commands that every build uses if ccache is installed. Cargo rebuilds RocksDB whenever `CC` or `CXX`
-/// changes, so all tasks must take the commands from this one constant.
-const CACHED_COMPILERS: [(&str, &str); 2] = [("CC", "ccache cc"), ("CXX", "ccache c++")];
-
 /// The kind of task to prepare for, which determines the packages needed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
@@ -133,14 +129,6 @@ pub fn run(purpose: Purpose) -> Result<()> {
         bail!("cannot build without {}", still.join(", "));
     }
     Ok(())
-}
-
-/// Returns the `CC` and `CXX` settings for every build. Variables that the user has set are left alone.
-pub fn compilers() -> Vec<(&'static str, &'static str)> {
-    if !on_path("ccache") {
-        return Vec::new();
-    }
-    CACHED_COMPILERS.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()).collect()
 }
 
 impl Installer {
@@ -300,10 +288,5 @@ mod tests {
         for bad in ["libclang-cpp.so.14", "libclangTooling.a", "clang", "libclang-14.a"] {
             assert!(!is_libclang(Path::new(bad)), "{bad}");
         }
-    }
-
-    #[test]
-    fn compiler_strings_stay_fixed_to_avoid_rebuilding_rocksdb() {
-        assert_eq!(CACHED_COMPILERS, [("CC", "ccache cc"), ("CXX", "ccache c++")]);
     }
 }

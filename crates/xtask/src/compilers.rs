@@ -1,0 +1,94 @@
+//! Chooses the C and C++ compilers for every build.
+//!
+//! Cargo rebuilds RocksDB whenever `CC` or `CXX` changes, so all tasks take both from this module.
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use anyhow::Result;
+
+use crate::{setup, wrapper};
+
+const GROUPING_COMPILER_NAME: &str = "c++-in-groups";
+
+/// Wrapper around the C++ compiler that compiles RocksDB's sources in groups of 24. Each source includes the same
+/// large headers, and a group parses and instantiates them only once. RocksDB supports this (`make unity.a`), but its
+/// crate has no option for it.
+///
+/// The crate calls the compiler once for each line of its list of sources, with the source as the last argument. The
+/// call for the first source of a group compiles the whole group. The calls for the others produce empty objects. The
+/// crate compiles its own version of `util/build_version.cc`, so that line belongs to no group.
+const GROUPING_COMPILER: &str = r#"#!/usr/bin/env bash
+compiler=(c++)
+command -v ccache >/dev/null && compiler=(ccache c++)
+list=rocksdb_lib_sources.txt
+size=24
+source=${!#}
+sources=()
+[ -f $list ] && sources=($(grep -vx util/build_version.cc $list))
+for index in "${!sources[@]}"; do
+    [ "rocksdb/${sources[index]}" = "$source" ] || continue
+    options=("${@:1:$#-1}")
+    ((index % size == 0)) || exec c++ "${options[@]}" -x c++ /dev/null
+    for other in "${sources[@]:index+1:size-1}"; do
+        options+=(-include "rocksdb/$other")
+    done
+    exec "${compiler[@]}" "${options[@]}" "$source"
+done
+exec "${compiler[@]}" "$@"
+"#;
+
+/// Returns the `CC` and `CXX` settings. Variables that the user has set are left alone.
+pub fn variables(tools: &Path) -> Result<Vec<(&'static str, OsString)>> {
+    let mut variables = vec![("CXX", wrapper::install(tools, GROUPING_COMPILER_NAME, GROUPING_COMPILER)?.into())];
+    if setup::on_path("ccache") {
+        variables.push(("CC", "ccache cc".into()));
+    }
+    variables.retain(|(name, _)| std::env::var_os(name).is_none());
+    Ok(variables)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::process::Command;
+
+    use super::*;
+
+    /// Compiles `source` as the crate does, and returns the name of the object.
+    fn compile(folder: &Path, source: &str) -> String {
+        let object = format!("{}.o", source.replace('/', "-"));
+        let mut compiler = Command::new("bash");
+        compiler.args(["-c", GROUPING_COMPILER, GROUPING_COMPILER_NAME, "-o", &object, "-c", source]);
+        assert!(compiler.current_dir(folder).env("CCACHE_DISABLE", "1").status().unwrap().success(), "{source}");
+        object
+    }
+
+    #[test]
+    fn every_source_is_compiled_exactly_once_and_only_the_first_of_a_group_has_code() {
+        let folder = std::env::temp_dir().join(format!("conclave xtask groups {}", std::process::id()));
+        fs::create_dir_all(folder.join("rocksdb/db")).unwrap();
+        let mut listed: Vec<String> = (0..26).map(|number| format!("db/{number}.cc")).collect();
+        let mut sources: Vec<String> = listed.iter().map(|name| format!("rocksdb/{name}")).collect();
+        sources.push("build_version.cc".to_owned());
+        listed.insert(3, "util/build_version.cc".to_owned());
+        fs::write(folder.join("rocksdb_lib_sources.txt"), listed.join("\n")).unwrap();
+        for (number, source) in sources.iter().enumerate() {
+            fs::write(folder.join(source), format!("extern int count;\nint counted_{number} = ++count;\n")).unwrap();
+        }
+        fs::write(folder.join("main.cc"), "int count;\nint main() { return count; }\n").unwrap();
+
+        let objects: Vec<String> = sources.iter().map(|source| compile(&folder, source)).collect();
+        let has_code = |object: &&String| {
+            fs::read(folder.join(object)).unwrap().windows("counted_".len()).any(|bytes| bytes == b"counted_")
+        };
+        let with_code: Vec<&String> = objects.iter().filter(has_code).collect();
+        let linked = Command::new("c++").args(&objects).arg("main.cc").current_dir(&folder).status().unwrap();
+        let counted = Command::new(folder.join("a.out")).status().ok().and_then(|status| status.code());
+        fs::remove_dir_all(&folder).unwrap();
+
+        assert_eq!(with_code, ["rocksdb-db-0.cc.o", "rocksdb-db-24.cc.o", "build_version.cc.o"]);
+        assert!(linked.success());
+        assert_eq!(counted, Some(27));
+    }
+}
