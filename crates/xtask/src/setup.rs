@@ -109,14 +109,7 @@ pub fn run(purpose: Purpose) -> Result<()> {
     let packages: Vec<&str> = missing.iter().map(|need| need.package).collect();
     let installer = Installer::find();
     match installer {
-        Installer::Root | Installer::Sudo => {
-            for command in apt_commands(installer, &packages) {
-                if let Err(error) = shell(&command) {
-                    eprintln!("{error:#}");
-                    break;
-                }
-            }
-        }
+        Installer::Root | Installer::Sudo => install(installer, &packages, shell),
         Installer::Person => eprintln!("install it with\n\n    {}\n", apt_commands(installer, &packages).join(" && ")),
         Installer::NoApt => {
             eprintln!("install it with your system's package manager (Debian's names: {})", packages.join(" "))
@@ -150,7 +143,21 @@ impl Installer {
     }
 }
 
-fn apt_commands(installer: Installer, packages: &[&str]) -> Vec<String> {
+/// Installs as many of the packages as possible. `apt-get install` installs nothing if it does not know one name, and
+/// systems that derive from Debian lack some of Debian's names. After a failure, each package is therefore tried alone.
+fn install(installer: Installer, packages: &[&str], mut shell: impl FnMut(&str) -> Result<()>) {
+    let mut succeeds = |command: &str| shell(command).inspect_err(|error| eprintln!("{error:#}")).is_ok();
+    let [update, install_all] = apt_commands(installer, packages);
+    if succeeds(&update) && !succeeds(&install_all) && packages.len() > 1 {
+        for package in packages {
+            let [_, install_one] = apt_commands(installer, &[package]);
+            succeeds(&install_one);
+        }
+    }
+}
+
+/// Returns the command that updates the package lists, and the command that installs the packages.
+fn apt_commands(installer: Installer, packages: &[&str]) -> [String; 2] {
     let prefix = match installer {
         Installer::Root | Installer::NoApt => "",
         Installer::Sudo | Installer::Person => "sudo ",
@@ -160,7 +167,7 @@ fn apt_commands(installer: Installer, packages: &[&str]) -> Vec<String> {
     let services = SERVICES.iter().filter(|(package, _)| packages.contains(package)).map(|(_, services)| *services);
     let services: Vec<&str> = services.collect();
     let install = if services.is_empty() { install } else { without(&services.join(" "), prefix, &install) };
-    vec![format!("{prefix}apt-get update"), install]
+    [format!("{prefix}apt-get update"), install]
 }
 
 /// Wraps an install command so that the installed services start neither now nor at boot. If the machine already has a
@@ -257,6 +264,24 @@ mod tests {
             "sudo apt-get update && sudo apt-get install --yes --no-install-recommends g++ libclang-dev"
         );
         assert_eq!(apt_commands(Installer::Root, &["ccache"])[0], "apt-get update");
+    }
+
+    #[test]
+    fn an_unknown_package_name_does_not_keep_the_other_packages_from_being_installed() {
+        let accepted_commands = |packages: &[&str]| {
+            let mut accepted = Vec::new();
+            install(Installer::Root, packages, |command| {
+                anyhow::ensure!(!command.contains("chromium"), "unknown package");
+                accepted.push(command.replace(" --yes --no-install-recommends", ""));
+                Ok(())
+            });
+            accepted
+        };
+        assert_eq!(accepted_commands(&["g++", "ccache"]), ["apt-get update", "apt-get install g++ ccache"]);
+        assert_eq!(
+            accepted_commands(&["g++", "chromium", "ccache"]),
+            ["apt-get update", "apt-get install g++", "apt-get install ccache"]
+        );
     }
 
     #[test]
