@@ -11,9 +11,7 @@ use anyhow::Result;
 
 use crate::cargo::Cargo;
 use graph::{Graph, Kind};
-use rules::{EDGES, FORBIDDEN_IN_PURE, OWNED, SIMULATED, STATE_MACHINE, STORE, UNSHIPPED, WITHOUT_STATE_MACHINE};
-
-pub use rules::PURE;
+use rules::{EDGES, FORBIDDEN_IN_PURE, OWNED, PURE, SIMULATED, STATE_MACHINE, STORE, UNSHIPPED, WITHOUT_STATE_MACHINE};
 
 /// Returns the names of all workspace crates.
 pub fn names() -> impl Iterator<Item = &'static str> {
@@ -37,8 +35,8 @@ fn violations(graph: &Graph) -> Vec<String> {
                 found.push(format!("{member} is pure and must not reach {library}: {}", path.join(" -> ")));
             }
         }
-        // The crates in `PURE` must not need RocksDB even as a dev-dependency, because their tests run before RocksDB
-        // is built.
+        // The crates in `PURE` must not need RocksDB even as a dev-dependency, so that their tests can run without
+        // building it.
         if let Some(path) = graph.path(member, STORE, &[Kind::Normal, Kind::Development]) {
             found.push(format!("the tests of {member} must not reach {STORE}: {}", path.join(" -> ")));
         }

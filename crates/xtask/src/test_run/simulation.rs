@@ -1,0 +1,91 @@
+//! Builds and runs the simulation in the CPU time that the other tests leave unused.
+//!
+//! The suites spend much of their time waiting for leases and timeouts, while the simulation only computes. Its clock
+//! is simulated, so a lack of CPU time cannot change its results.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+
+use super::steps::Steps;
+use crate::cargo::Cargo;
+
+/// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` include these seeds. A separate range for
+/// this test run would not find more bugs.
+const SEEDS: &str = "0..50";
+/// Seeds that run twice to check that the simulation is deterministic.
+const SEEDS_TWICE: &str = "50..70";
+/// Number of lease expiries to force while leaders are being killed.
+const EXPIRIES: &str = "2000";
+/// Seeds in which the cluster grows and replaces its founders. Each runs twice, to check that it is deterministic.
+const GROWTH_SEEDS: &str = "0..4";
+/// The duration of a step depends on the CPU time that it gets, so only the limit of the whole run applies. The
+/// simulation itself stops a seed that hangs.
+const NO_LIMIT: Duration = Duration::MAX;
+
+/// Runs the simulation's own tests, then [`SEEDS`], the determinism check, the lease expiry run and the growth
+/// scenario. The calling thread keeps its low priority afterwards.
+pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps> {
+    if let Err(error) = use_only_idle_cpu_time() {
+        eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");
+    }
+    let mut steps = Steps::new("simulation: ", deadline);
+    let mut tests = cargo.simulation("test");
+    tests.args(["--quiet", "--"]).args(filters);
+    steps.counted("its own tests", tests, NO_LIMIT)?;
+    if !filters.is_empty() {
+        return Ok(steps);
+    }
+    let (mut build, failed_before) = (cargo.simulation("build"), steps.failures.len());
+    build.arg("--quiet");
+    steps.counted("building its programs", build, NO_LIMIT)?;
+    if steps.failures.len() > failed_before {
+        return Ok(steps);
+    }
+    for (name, arguments) in [
+        ("seeds", &["--seeds", SEEDS][..]),
+        ("seeds, each twice", &["--twice", "--seeds", SEEDS_TWICE]),
+        ("leases that end", &["--expiries", EXPIRIES]),
+        ("a cluster that grows", &["--grow", "--twice", "--seeds", GROWTH_SEEDS]),
+    ] {
+        let mut sweep = Command::new(cargo.simulation_binary("conclave-sweep"));
+        sweep.args(arguments);
+        steps.counted(name, sweep, NO_LIMIT)?;
+    }
+    Ok(steps)
+}
+
+/// Gives the calling thread Linux's idle scheduling policy. The processes that the thread starts inherit the policy.
+/// Unlike a process with a high nice value, they give up their core as soon as another process wakes.
+fn use_only_idle_cpu_time() -> Result<()> {
+    let thread = std::fs::read_link("/proc/thread-self").context("cannot read /proc/thread-self")?;
+    let id = thread.file_name().context("/proc/thread-self names no thread")?;
+    let status = Command::new("chrt").args(["--idle", "--pid", "0"]).arg(id).status().context("cannot run chrt")?;
+    ensure!(status.success(), "chrt failed: {status}");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the scheduling policy of a process that the calling thread starts.
+    fn policy_of_a_child() -> String {
+        let output = Command::new("sh").args(["-c", "chrt --pid $$"]).output().unwrap();
+        String::from_utf8(output.stdout)
+            .unwrap()
+            .split_whitespace()
+            .find(|word| word.starts_with("SCHED_"))
+            .unwrap()
+            .to_owned()
+    }
+
+    #[test]
+    fn only_the_processes_of_the_calling_thread_get_the_idle_policy() {
+        let before = policy_of_a_child();
+        let lowered = || use_only_idle_cpu_time().map(|()| policy_of_a_child()).unwrap();
+        assert_eq!(std::thread::scope(|scope| scope.spawn(lowered).join().unwrap()), "SCHED_IDLE");
+        assert_eq!(policy_of_a_child(), before);
+    }
+}
