@@ -13,6 +13,7 @@ use conclave_workload::patience::POLL;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 use tokio::time::timeout;
@@ -51,10 +52,11 @@ impl Kit {
         // A module passed with `--eval` resolves packages from the working directory.
         command.args(["--input-type=module", "--eval", PROGRAM, "--"]).arg(&self.chromium).current_dir(&self.folder);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
-        let mut process = command.spawn().context("start node")?;
+        let temporary = TempDir::new()?;
+        let mut process = command.env("TMPDIR", temporary.path()).spawn().context("start node")?;
         let input = process.stdin.take().context("no standard input")?;
         let output = BufReader::new(process.stdout.take().context("no standard output")?).lines();
-        Ok(Browser { process, input, output })
+        Ok(Browser { process, input, output, _temporary: temporary })
     }
 }
 
@@ -109,6 +111,8 @@ pub struct Browser {
     process: Child,
     input: ChildStdin,
     output: Lines<BufReader<ChildStdout>>,
+    /// Holds Chromium's profile, which the killed process cannot remove itself.
+    _temporary: TempDir,
 }
 
 impl Browser {

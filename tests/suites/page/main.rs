@@ -17,6 +17,7 @@ use conclave_tests::browser::{Browser, Kit, PageState, Window, WindowOptions};
 use conclave_tests::cluster::{Cluster, binary};
 use conclave_tests::node::report_skipped;
 use conclave_workload::news::root_text_from_json;
+use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::Mutex;
@@ -35,18 +36,26 @@ struct Dev {
     /// Keeps the stdout pipe open, because the process would exit when writing to a closed pipe.
     _output: Lines<BufReader<ChildStdout>>,
     link: String,
+    /// The process's temporary folder. A killed process cannot remove its data itself.
+    _temporary: TempDir,
 }
 
 impl Dev {
     async fn start() -> Result<Dev> {
         let mut command = Command::new(binary()?);
         command.args(["dev", "--ephemeral", "--listen", "127.0.0.1:0"]).stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut process = command.kill_on_drop(true).spawn()?;
+        let temporary = TempDir::new()?;
+        let mut process = command.env("TMPDIR", temporary.path()).kill_on_drop(true).spawn()?;
         let mut lines = BufReader::new(process.stdout.take().context("standard output")?).lines();
         loop {
             let line = lines.next_line().await?.context("it ended without a link")?;
             if line.contains("/#room=") {
-                return Ok(Dev { _process: process, _output: lines, link: line.trim().to_owned() });
+                return Ok(Dev {
+                    _process: process,
+                    _output: lines,
+                    link: line.trim().to_owned(),
+                    _temporary: temporary,
+                });
             }
         }
     }
