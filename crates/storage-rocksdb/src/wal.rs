@@ -20,18 +20,19 @@
 //! corrupt record. If a later record shows that the corrupt record had been synced, a torn write cannot be the cause,
 //! and the store is reported as damaged.
 
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use conclave_storage::EngineError;
 use parking_lot::{Mutex, MutexGuard};
 
+use self::file::WalFile;
 use self::header::{HEADER_BLOCK, Header};
 use self::record::{Record, Records};
 
+mod file;
 mod header;
 mod record;
 
@@ -63,7 +64,7 @@ pub struct Wal {
 struct Files {
     folder: PathBuf,
     /// Open files, indexed by segment number modulo the number of files.
-    open: [Option<File>; FILES as usize],
+    open: [Option<WalFile>; FILES as usize],
     /// Number of records that are in the files, synced or not.
     written: u64,
     /// A second record buffer. It is swapped with `Tail::waiting`, so that writers can add records while the full
@@ -295,17 +296,15 @@ impl Files {
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
         self.with_segment_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {
-                if file.metadata()?.len() > MAX_KEPT_BYTES {
-                    file.set_len(MAX_KEPT_BYTES)?;
-                }
-                file.write_all_at(&header.encode(), 0)?;
+                file.shorten_to(MAX_KEPT_BYTES)?;
+                file.write_at(&header.encode(), 0)?;
             }
-            file.write_all_at(records, position)
+            file.write_at(records, position)
         })
     }
 
     fn sync(&mut self, segment: u64) -> Result<(), EngineError> {
-        self.with_segment_file(segment, "sync", |file, sync| sync(file))
+        self.with_segment_file(segment, "sync", |file, sync| file.sync_with(sync))
     }
 
     /// Runs `work` on the segment's file. Once a call has failed, the contents of the WAL files are unknown, so all
@@ -314,12 +313,12 @@ impl Files {
         &mut self,
         segment: u64,
         action: &str,
-        work: impl FnOnce(&File, fn(&File) -> io::Result<()>) -> io::Result<()>,
+        work: impl FnOnce(&mut WalFile, fn(&File) -> io::Result<()>) -> io::Result<()>,
     ) -> Result<(), EngineError> {
         let done = match self.failed {
             true => Err(io::Error::other("it failed before")),
             false => self.opened(segment).and_then(|()| {
-                let file = self.open[(segment % FILES) as usize].as_ref();
+                let file = self.open[(segment % FILES) as usize].as_mut();
                 work(file.expect("opened above"), self.sync)
             }),
         };
@@ -331,8 +330,7 @@ impl Files {
         let place = segment % FILES;
         let file = &mut self.open[place as usize];
         if file.is_none() {
-            let path = path(&self.folder, place);
-            *file = Some(OpenOptions::new().write(true).create(true).truncate(false).open(path)?);
+            *file = Some(WalFile::open(&path(&self.folder, place))?);
             // Sync the folder, so that the file's name is durable before any of its records count as synced.
             File::open(&self.folder)?.sync_all()?;
         }

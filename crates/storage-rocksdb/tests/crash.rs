@@ -122,6 +122,26 @@ fn killed_store_keeps_synced_writes_and_clean_stop_keeps_all_writes() {
 }
 
 #[test]
+fn small_synced_writes_rarely_change_the_length_of_the_wal_file_and_survive_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let engine = open(folder.path()).unwrap();
+    (0..2_000).for_each(|number| write(&engine, number));
+    engine.sync().unwrap();
+    let file = wal(folder.path());
+    let mut lengths = Vec::new();
+    for number in 2_000..2_600 {
+        write(&engine, number);
+        engine.sync().unwrap();
+        lengths.push(fs::metadata(&file).unwrap().len());
+    }
+    lengths.dedup();
+    assert!((2..=4).contains(&lengths.len()), "{lengths:?}");
+
+    let killed = copy(folder.path());
+    assert_eq!(prefix(&open(killed.path()).unwrap(), 2_600), 2_600);
+}
+
+#[test]
 fn power_cut_keeps_a_prefix_of_writes_including_all_synced_ones() {
     let running = Running::new();
     let (synced, written) = (running.synced, running.written);
