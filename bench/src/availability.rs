@@ -24,7 +24,8 @@ use crate::report::{Row, Target};
 /// Number of rooms that the benchmark writes to. Nearly all of these rooms are on different shards.
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
-/// Each stop pauses about four rooms. With fewer than 100 pauses, the p99 would be the longest pause.
+/// Number of times that the benchmark stops a host. Each stop pauses writes in about four rooms, which gives about 120
+/// pauses. With fewer than 100 pauses, the p99 would be the longest pause.
 const TRANSFERS: usize = 30;
 /// Number of acknowledgements to await in each room before (`BEFORE`) and after (`AFTER`) a host is killed or stopped.
 const BEFORE: u64 = 50;
@@ -72,7 +73,8 @@ pub async fn transfer(bench: &mut Bench) -> Result<Vec<Row>> {
     ])
 }
 
-/// Lists the rounds whose longest pause is over the target, each with the longest sync of the disk probe.
+/// Lists the rounds in which writes paused for longer than `target_ms`. Next to each pause, shows the slowest disk sync
+/// that was measured in that round.
 fn describe_slow_rounds(rounds: &[Round], target_ms: f64) -> String {
     let slow = rounds.iter().filter_map(|round| {
         let pause_ms = round.pauses.iter().max()?.as_secs_f64() * 1e3;
@@ -91,7 +93,7 @@ fn describe_slow_rounds(rounds: &[Round], target_ms: f64) -> String {
 struct Round {
     /// The longest write pause of each room whose leader was on the host.
     pauses: Vec<Duration>,
-    /// The longest sync of the [`DiskProbe`] in the same time.
+    /// The longest disk sync that the [`DiskProbe`] measured during this round.
     longest_sync: Duration,
 }
 

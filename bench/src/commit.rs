@@ -1,4 +1,5 @@
-//! Measures commits: their cost beside single writes ([`cost`]), and their effect on people who type ([`typing`]).
+//! Measures commits: their cost compared with single writes ([`cost`]), and their effect on people who are typing in a
+//! document ([`typing`]).
 
 mod cost;
 mod cost_rows;
@@ -22,7 +23,8 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     let bench = Bench::start().await?;
     bench.cluster.wait_for_latest_feature_level().await?;
     let mut rows = Vec::new();
-    // Typing runs first, so that the RocksDB compactions that follow the other group do not add to its latencies.
+    // The `typing` benchmarks run first, because the `cost` benchmarks cause RocksDB compactions that would raise the
+    // typing latencies.
     if is_selected("typing") {
         rows.extend(typing::run(&bench).await?);
     }

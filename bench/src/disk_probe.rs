@@ -25,10 +25,11 @@ pub struct DiskProbe {
 }
 
 impl DiskProbe {
-    /// Starts the probe with a file in `folder`.
+    /// Starts timing the syncs of a small file in `folder`.
     pub fn start(folder: &Path) -> Result<DiskProbe> {
         let file = File::create(folder.join("disk-probe")).context("cannot create the file of the disk probe")?;
-        // The first write changes the file's size, which makes its sync slower than the later ones.
+        // Sync once without recording the time. The first write changes the file's size, which makes its sync slower
+        // than the later ones.
         timed_sync(&file)?;
         let (stop, stopped) = oneshot::channel();
         Ok(DiskProbe { stop, task: tokio::spawn(sync_until(Arc::new(file), stopped)) })

@@ -76,7 +76,7 @@ impl HostStatusClient {
             };
             (family.name, counted)
         };
-        // Log indexes start at 0.
+        // Log indexes start at 0, so a log's length is its last index plus 1.
         let log = |last: Option<u64>, purged: Option<u64>| {
             let end = |index: Option<u64>| index.map_or(0, |index| index + 1);
             Log { appended: end(last), kept: end(last).saturating_sub(end(purged)) }

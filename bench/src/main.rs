@@ -4,7 +4,7 @@
 //! process's resource usage. Every run has a time limit. A missed target never fails the run: each result is printed
 //! next to its target and saved in `bench/results`.
 //!
-//! The benchmarks themselves are in the library; start with [`send`].
+//! The benchmarks themselves are in the library; start reading at [`send`].
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::path::Path;
@@ -64,7 +64,8 @@ cargo xtask bench [what]
 CONCLAVE_BENCH_SECONDS sets the length of a measured round (default 10), in `sustained` that of each work.
 ";
 
-/// Runs on one thread: the generator shares two cores with the measured processes, and one thread is more than enough.
+/// Runs on one thread, because the load generator shares two cores with the measured processes. One thread generates
+/// enough load.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let what = std::env::args().nth(1).unwrap_or_else(|| "all".to_owned());

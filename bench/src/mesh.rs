@@ -1,7 +1,8 @@
-//! Measures what agents that wait in `meshcode_wait` cost a gateway, and how fast one of them wakes.
+//! Measures the load that agents put on a gateway while they wait in the tool `meshcode_wait`. Also measures how fast a
+//! message wakes a waiting agent.
 //!
-//! The measured gateway serves only the waits. Set-up and all sends go through a second gateway, so that memory which
-//! set-up has freed cannot hide the memory of the waits.
+//! The measured gateway serves only the waiting calls. Set-up and all sends go through a second gateway. Otherwise the
+//! waiting calls could reuse memory that set-up has freed, and would seem to need less memory.
 
 mod options;
 mod waiters;
@@ -22,15 +23,15 @@ use crate::bench::Bench;
 use crate::report::{Row, Target};
 use crate::usage::{cpu_seconds, resident_mib};
 
-/// The agent of each meshwork that sends all messages.
+/// Name of the agent that sends all messages in each meshwork (a team of agents).
 const SENDER: &str = "sender";
-/// The agent of each meshwork that never has a window.
+/// Name of the one agent in each meshwork (team of agents) for which no editor ever connects.
 const OFFLINE: &str = "offline";
 const COMMITS_PER_SECOND: u32 = 100;
 const WAKE_SAMPLES: usize = 500;
 /// Number of meshworks that are set up at the same time, and the most sends in flight.
 const CONCURRENCY: usize = 32;
-/// Number of open files that a process needs besides the connections of the waits.
+/// Number of open files that a process needs in addition to the connections of the waiting agents.
 const SPARE_FILES: u64 = 1_024;
 
 const MAX_KIB_PER_AGENT: f64 = 32.0;
@@ -90,7 +91,7 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     ])
 }
 
-/// Raises the limit of this process to its maximum. The gateways inherit the limit.
+/// Raises this process's limit on open files to the hard limit. The gateways that it starts inherit the limit.
 fn raise_open_files_limit(needed: u64) -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let is_enough = maximum.is_none_or(|maximum| maximum >= needed);
@@ -98,7 +99,7 @@ fn raise_open_files_limit(needed: u64) -> Result<()> {
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).context("cannot raise the limit of open files")
 }
 
-/// Creates a meshwork with its agents, and returns the live window of its sender.
+/// Creates a meshwork with its agents. Returns an editor window that acts as the agent that sends the messages.
 async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> Result<Window> {
     let waiting: Vec<String> = (0..waiting_agents).map(agent_name).collect();
     let agents: Vec<&str> = waiting.iter().map(String::as_str).chain([SENDER, OFFLINE]).collect();
@@ -119,7 +120,7 @@ async fn send_to_offline_agents(senders: &[Window], count: u32) -> Result<f64> {
     Ok(f64::from(count) / start.elapsed().as_secs_f64())
 }
 
-/// Sends to one waiting agent at a time, and records the time until that agent has the answer of its wait.
+/// Sends a message to one waiting agent at a time, and records the time until that agent's `wait` call returns.
 async fn wake_agents(senders: &[Window], waiters: &mut Waiters, agents: usize) -> Result<Histogram<u64>> {
     let mut wake_us = Histogram::new(3)?;
     for (sample, sender) in (0..WAKE_SAMPLES).zip(senders.iter().cycle()) {
@@ -144,7 +145,7 @@ impl CpuMeter {
         Ok(CpuMeter { pid, begun: Instant::now(), cpu_seconds: cpu_seconds(pid)? })
     }
 
-    /// Returns the share of one core that the process has used since the reading.
+    /// Returns the process's CPU usage since this value was created, in percent of one core.
     fn percent(&self) -> Result<f64> {
         Ok((cpu_seconds(self.pid)? - self.cpu_seconds) / self.begun.elapsed().as_secs_f64() * 100.0)
     }

@@ -29,7 +29,7 @@ use crate::writers::{GATEWAY_METRICS, Outcome, TICK, Writers};
 
 /// Name of the plot's file in the results folder.
 pub const PLOT: &str = "moves-latency.svg";
-/// Default number of shards. The run then has more than 100 moves.
+/// Default number of shards. With this many shards, a run has more than 100 replica moves.
 const SHARDS: u32 = 32;
 /// Default time between two calls of a writer whose shard is not moving.
 const RESTING_MS: u32 = 100;

@@ -3,7 +3,7 @@
 //! The systems are measured alternately. A temporary slowdown of the machine therefore affects both systems, and barely
 //! changes their ratio.
 
-/// The ratios of `ours` to `theirs`, round by round.
+/// The ratio of our system's result to the other system's result, for each round.
 #[derive(Debug, Clone)]
 pub struct Ratios {
     rounds: Vec<f64>,

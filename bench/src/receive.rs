@@ -1,4 +1,4 @@
-//! Measures receive with confirmed ack: consumers drain a prefilled queue.
+//! Measures how fast consumers drain a prefilled queue when they receive items and the cluster confirms their acks.
 
 use std::collections::VecDeque;
 use std::time::Duration;

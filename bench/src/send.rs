@@ -19,8 +19,8 @@ const BUDGET: Budget = Budget {
     operations: Some(3.0),
 };
 
-/// Target for the send rate. The target dates from Conclave's first build, and assumes that all processes share two
-/// cores.
+/// Target for the number of sends per second. The target was set for Conclave's first version, and assumes that all
+/// processes share two cores.
 const FLOOR_PER_SECOND: f64 = 15_000.0;
 const ONE_P50_MS: f64 = 3.0;
 

@@ -18,20 +18,21 @@ use crate::send::WORK;
 const ROOM: &str = "tls";
 const WINDOW: usize = 256;
 const CONFIG: &str = "window=256,128B";
-/// Number of turns of each cluster. The number is even, so that each cluster goes first equally often.
+/// Number of short measurements (turns) of each of the two clusters, which are loaded alternately. The number is even,
+/// so that each cluster goes first equally often.
 const TURNS: usize = 36;
-/// Unmeasured load at the start of each turn.
+/// Time for which a cluster runs under load before each of its measurements begins.
 const WARM_UP: Duration = Duration::from_millis(200);
 const TURN: Duration = Duration::from_millis(700);
 /// Required send rate with TLS, as a share of the rate in plain text.
 const MIN_RATIO: f64 = 0.8;
 const MAX_CACHED_VERIFICATION_US: f64 = 5.0;
 
-/// One cluster, the session that loads it, and the results of its turns.
+/// One cluster, the session that puts load on it, and the results of each period in which it was measured.
 struct MeasuredCluster {
     bench: Bench,
     items: Items,
-    /// Sends per second in each turn.
+    /// Sends per second in each of this cluster's measurement periods.
     rates: Vec<f64>,
     latency_us: Histogram<u64>,
 }
@@ -77,7 +78,8 @@ impl MeasuredCluster {
         let tally = closed(&mut self.items, WINDOW, tally).await?;
         self.rates.push(tally.latency_us.len() as f64 / length.as_secs_f64());
         self.latency_us.add(&tally.latency_us)?;
-        // Followers that are still applying this turn's writes would slow the other cluster's turn.
+        // The two clusters are loaded alternately. Wait for this cluster's followers to apply all writes, so that they
+        // do not slow the measurement of the other cluster.
         self.bench.wait_until_hosts_caught_up().await
     }
 

@@ -113,7 +113,8 @@ impl MachineCpuUsage {
         (self.stolen_seconds - earlier.stolen_seconds) / (self.all_seconds - earlier.all_seconds).max(f64::MIN_POSITIVE)
     }
 
-    /// Returns the share of the machine's CPU that unrelated processes have used since this reading.
+    /// Returns the share of the machine's CPU that unrelated processes have used since this reading. `measured_seconds`
+    /// is the CPU time of the measured processes, which is subtracted.
     pub fn cpu_share_of_unrelated_processes(&self, measured_seconds: f64) -> Result<f64> {
         let now = MachineCpuUsage::read()?;
         let others = now.busy_seconds - self.busy_seconds - measured_seconds;

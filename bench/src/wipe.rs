@@ -1,7 +1,7 @@
 //! Measures how long a cluster needs to regain full redundancy after one host has lost its whole data folder.
 //!
 //! The host is killed under light load, and starts again with the same command line and an empty folder. No operator
-//! command is run. The time is compared with the time that the configured copy rate needs for the data.
+//! command is run. The measured time is compared with the time needed to copy the data at the configured rate.
 #![expect(clippy::print_stdout, reason = "the benchmark prints its progress")]
 
 use std::sync::Arc;
@@ -91,7 +91,7 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     cluster.wait_until_settled().await?;
 
     let writers = Writers::start(cluster, WRITERS, Arc::new(|_| WRITE_EVERY)).await?;
-    // Wipe a host that leads a writer's shard, so that the longest call includes an election.
+    // Wipe the host that leads the shard of one writer's room, so that the longest measured call includes an election.
     let host = cluster.leader_of(&writers.rooms()[0]).await?;
     sleep(MARGIN).await;
     println!("kill host {host}, empty its folder and start it again");
@@ -170,7 +170,8 @@ async fn wait_for_full_redundancy(
             printed_seconds = elapsed.as_secs();
             println!("  {printed_seconds} s: {voters} of {SHARDS} replicas are voters");
         }
-        // The complete check asks all hosts several times, so it runs only once it can succeed.
+        // Run the full replication check only once all replicas are voters or the time is up. The check is costly,
+        // because it queries all hosts several times.
         if voters == usize::from(SHARDS) || elapsed > limit {
             match whole(cluster).await {
                 Ok(()) => return Ok(first_voter.unwrap_or(elapsed)),

@@ -22,7 +22,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 
 use crate::report::{Row, Target};
 
-/// Environment variable that the cluster must have, so that the gateway's retries can be read.
+/// Environment variable that turns on the gateway's metrics. The cluster must run with it, because the benchmark reads
+/// the number of retries from those metrics.
 pub const GATEWAY_METRICS: (&str, &str) = ("CONCLAVE_GATEWAY_METRICS", "true");
 /// Shortest time between the starts of two calls of a writer.
 pub const TICK: Duration = Duration::from_millis(10);
@@ -31,7 +32,8 @@ const CALL_WITHIN: Duration = Duration::from_secs(30);
 /// Project of the test cluster's tokens.
 const PROJECT: &str = "default";
 
-/// Returns the time between two calls that currently applies to the writer of a shard, as a multiple of [`TICK`].
+/// Function that returns the current interval between the calls of a shard's writer. The interval is a multiple of
+/// [`TICK`].
 pub type Pace = Arc<dyn Fn(ShardId) -> Duration + Send + Sync>;
 
 /// One send of a writer.
@@ -68,7 +70,7 @@ pub struct Outcome {
     pub calls: BTreeMap<ShardId, Vec<Call>>,
     resumes: u64,
     gateway_retries: u64,
-    /// One description for each queue that contradicts its writer's record.
+    /// One message for each queue whose contents do not match the calls that its writer recorded.
     violations: Vec<String>,
 }
 
@@ -119,7 +121,7 @@ impl Writers {
     }
 }
 
-/// Finds a room name for each of the first `count` of `shards` shards.
+/// Finds one room name for each of the first `count` shards, in a cluster that has `shards` shards.
 fn room_names(count: u16, shards: u16) -> Result<BTreeMap<ShardId, String>> {
     let project: ProjectId = PROJECT.parse()?;
     let mut rooms = BTreeMap::new();

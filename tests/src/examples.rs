@@ -55,7 +55,8 @@ impl Example {
     pub fn folder(&self) -> Result<PathBuf> {
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from).join(self.language);
-        // A build script creates the program first and runs the linters afterwards, so the program alone proves nothing.
+        // A build script creates the program first and runs the linters afterwards. So the program may exist although
+        // the script has failed.
         let has_failed =
             ["build.sh", FETCHED].iter().all(|file| folder.join(file).is_file()) && !folder.join(BUILT).is_file();
         let is_built = folder.join(self.built).is_file() && !has_failed;

@@ -1,4 +1,4 @@
-//! A small client of a gateway's MCP endpoint and management API, and keys for it.
+//! A small test client for a gateway's MCP endpoint and management API, and helpers that create keys for that client.
 
 mod answer;
 mod window;
@@ -12,8 +12,8 @@ pub use self::answer::{Answer, Events};
 pub use self::window::{NEWEST_PROTOCOL, Window};
 use crate::cluster::{CLUSTER_TOKEN, Cluster, Gateway};
 
-/// Starts a cluster whose gateway ends a claim `claim_ttl` after the last sign of life of its holder. Add further
-/// gateways with [`start_extra_gateway`], because they do not inherit the setting.
+/// Starts a cluster whose gateway ends an agent's claim on a task once the agent has been inactive for `claim_ttl`. Add
+/// further gateways with [`start_extra_gateway`], because gateways started in other ways do not get this setting.
 pub async fn start_cluster(hosts: usize, shards: u16, claim_ttl: Duration) -> Result<Cluster> {
     Cluster::start_with(hosts, shards, &[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", &seconds(claim_ttl))]).await
 }
@@ -23,7 +23,8 @@ pub fn start_extra_gateway(cluster: &Cluster, claim_ttl: Duration) -> Result<Gat
     cluster.start_extra_gateway_with_flags(&["--mesh-claim-ttl".to_owned(), seconds(claim_ttl)])
 }
 
-/// Creates a key with the scope `mesh` for the account `name`, and waits until the cluster's own gateway serves it.
+/// Creates a key with the scope `mesh` for the account `name`, and waits until the gateway at the cluster's address
+/// accepts the key.
 ///
 /// # Panics
 ///

@@ -29,9 +29,9 @@ use crate::editor::holds;
 pub const EDITORS: usize = 10;
 /// Number of authors that take turns to commit, each with one commit in flight.
 pub const COMMIT_AUTHORS: usize = 5;
-/// One of this many commits has a condition that fails.
+/// Every n-th commit has a condition that fails; this constant is n.
 pub const REFUSED_COMMIT_EVERY: u32 = 5;
-/// One of this many keystrokes deletes a character.
+/// One in every `DELETION_EVERY` keystrokes deletes a character.
 const DELETION_EVERY: u32 = 10;
 /// Text that only refused commits insert.
 const REFUSED_TEXT: &str = "!";
@@ -54,7 +54,7 @@ pub struct Observations {
     pub commits_took: Duration,
     /// Number of commits that were refused as intended.
     pub refused_commits: usize,
-    /// Errors of the commits whose condition held.
+    /// Errors of the commits that should have succeeded, because their condition was true.
     pub unexpected_commit_errors: Vec<ClientError>,
     /// The text on which all replicas and the server agree.
     pub text: String,
@@ -70,7 +70,8 @@ pub async fn type_and_commit(
 ) -> Result<Observations> {
     ensure!(clients.len() == EDITORS + COMMIT_AUTHORS, "each author needs a client");
     let (room, observed) = (format!("rooms/{room}"), RefCell::default());
-    // The gateway and the room's leader may learn of the new feature level a moment after the caller.
+    // Retry a first write until it succeeds. The write needs the new feature level, and the gateway and the room's
+    // leader may learn of that level a moment after the caller.
     let put = PutEntryRequest { name: format!("{room}/state/started"), ..Default::default() };
     eventually("the first entry", || async { Ok(clients[0].put_entry(put.clone()).await?) }).await?;
     let authors = clients.into_iter().enumerate().map(|(number, client)| Author::open(client, &room, number));
@@ -150,8 +151,8 @@ impl Author {
             tokio::select! {
                 () = sleep_until(due), if typed < keystrokes.count => {
                     typed += 1;
-                    // A deletion does not advance the state vector by which `follow` recognises the end. So the last
-                    // keystroke must be an insertion.
+                    // The last keystroke must be an insertion. `follow` detects the end of the typing from the state
+                    // vector, and a deletion does not advance the state vector.
                     let deletes = typed % DELETION_EVERY == 0 && typed < keystrokes.count;
                     replies.push_back(push(due, if deletes { self.delete_character()? } else { self.insert("e")? }));
                 }
@@ -168,8 +169,9 @@ impl Author {
         Ok(())
     }
 
-    /// Makes this author's share of the commits. Each commit pushes an update and puts the author's own entry, on
-    /// condition of that entry's revision. The update of a failed commit is sent again in the next commit.
+    /// Makes this author's share of the commits. Each commit pushes a document update and puts the author's own
+    /// key-value entry. The commit requires that this entry is still at the revision that the author last wrote. The
+    /// update of a failed commit is sent again in the next commit.
     async fn make_commits(&self, begun: Instant, commits: Schedule, observed: &RefCell<Observations>) -> Result<()> {
         let position = self.number - EDITORS;
         let (mut revision, mut unsent) = (0, None);
@@ -204,8 +206,9 @@ impl Author {
     /// Changes the author's entry, and then sends a commit that requires the entry's old revision. Fails unless the
     /// commit is refused. Returns the entry's new revision.
     ///
-    /// As a frame, the commit follows the put without a pause. The leader then usually checks the commit before the put
-    /// is applied, and wrongly expects the commit's updates to be applied. That case can disturb editors the most.
+    /// If the commit is sent as a session frame, it follows the put without waiting for the put's reply. The leader
+    /// then usually checks the commit before the put is applied, and wrongly expects that the commit's document updates
+    /// will be applied. This case is the most likely to disturb the document's editors.
     async fn commit_after_conflicting_put(&self, mut request: CommitRequest) -> Result<u64> {
         let refused_update = Replica::new(yjs_client(EDITORS + COMMIT_AUTHORS)).insert(ROOT, 0, REFUSED_TEXT)?;
         let kind = Some(commit_write::Kind::PushUpdate(self.push_request(refused_update)));

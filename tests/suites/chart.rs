@@ -1,5 +1,5 @@
-//! Renders the chart with the real Helm, and checks it against the committed manifests, the Kubernetes schemas and the
-//! binary.
+//! Renders the Helm chart with the real `helm`. Checks the output against the committed manifests, the Kubernetes
+//! schemas and the `conclave` binary.
 //!
 //! `CONCLAVE_REWRITE=1 cargo xtask test golden_manifests` regenerates `helm/golden`. Nothing here runs in a Kubernetes
 //! cluster; `cargo xtask kube` does that.

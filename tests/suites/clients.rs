@@ -4,7 +4,8 @@
 //! Each program is built from the published protos with its language's usual tools, and implements the resume rule of
 //! `docs/resume.md` itself. At the end it prints what the cluster acknowledged and what it received.
 //!
-//! A second program in each language shows exactly-once effects with `Commit`. Its test reads the room afterwards.
+//! A second program in each language uses `Commit` to make each of its effects happen exactly once. The test of that
+//! program checks the result by reading the room afterwards.
 
 use std::path::Path;
 use std::time::Duration;
@@ -171,7 +172,8 @@ async fn wait_for_json_output<T: DeserializeOwned>(program: Child) -> Result<T> 
     serde_json::from_slice(&output.stdout).with_context(|| format!("the program's output cannot be read: {errors}"))
 }
 
-/// Checks that each job in `room` was acknowledged once, and that its square was stored once and sent once.
+/// Checks that each job in `room` was acknowledged once. A job is a number, and its result is the number's square. Each
+/// result must have been stored once as an entry and sent once to the queue `squares`.
 async fn check_each_job_took_effect_once(client: &Client, room: &str) -> Result<()> {
     let square = |job: u64| (job * job).to_string().into_bytes();
     let request = GetQueueRequest { name: format!("{room}/queues/jobs"), ..Default::default() };
@@ -198,8 +200,8 @@ async fn check_each_job_took_effect_once(client: &Client, room: &str) -> Result<
     Ok(())
 }
 
-/// Runs an exactly-once program, in which one worker commits after it has lost its lease. `name` is the name of the
-/// calling test.
+/// Runs an example program that shows exactly-once processing. In the program, one worker tries to commit after its
+/// lease has expired. `name` is the name of the calling test.
 async fn run_exactly_once_test(name: &str, program: &'static Example) {
     let folder = match program.folder() {
         Ok(folder) => folder,
@@ -210,7 +212,8 @@ async fn run_exactly_once_test(name: &str, program: &'static Example) {
         let client = cluster.client_with_room("watcher", "other").await?;
         let token = cluster.token("newcomer").await?;
         cluster.wait_for_latest_feature_level().await?;
-        // The programs do not retry NOT_YET_AVAILABLE, so also wait until the gateway has learned the new level.
+        // The example programs do not retry after NOT_YET_AVAILABLE, so also wait until the gateway has learned the new
+        // feature level.
         let request = ListEntriesRequest { parent: "rooms/other".to_owned(), ..Default::default() };
         eventually("the gateway's feature level", || async { Ok(client.list_entries(request.clone()).await?) }).await?;
         let command_line = [program.exactly_once, &[program.language]].concat();

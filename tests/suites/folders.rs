@@ -54,7 +54,8 @@ async fn rebuilt(cluster: &Cluster, host: usize, stores: RangeInclusive<u64>) ->
     wait_until_serving_at_address(cluster, cluster.host_address(host), stores).await
 }
 
-/// Like [`rebuilt`], for the host at `address`.
+/// Like [`rebuilt`]: waits until the host at `address` serves, votes in all Raft groups, and has a store number in
+/// `stores`.
 async fn wait_until_serving_at_address(cluster: &Cluster, address: &str, stores: RangeInclusive<u64>) -> Result<()> {
     eventually("the host serves", || async {
         let status = cluster.status()?;
@@ -164,8 +165,8 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
     .await
 }
 
-/// A crash of all hosts just after the founding can leave a majority of folders without the cluster id. The test gets
-/// such folders by putting back the identity files that two hosts wrote before the founding.
+/// If all hosts crash just after they have created the cluster, a majority of the data folders may lack the cluster id.
+/// The test produces such folders by restoring the identity files that two hosts wrote before the cluster was created.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_that_crashed_before_recording_the_cluster_id_start_as_themselves() -> Result<()> {
     within(async {
@@ -176,7 +177,7 @@ async fn founders_that_crashed_before_recording_the_cluster_id_start_as_themselv
             fs::create_dir_all(cluster.data_folder(host))?;
             cluster.wipe_host(host)?;
         }
-        // The founding waits for host 2.
+        // Start only hosts 0 and 1. They cannot found the cluster until host 2 starts as well.
         for host in 0..2 {
             let data = cluster.data_folder(host);
             cluster.start_host(host)?;

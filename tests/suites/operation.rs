@@ -143,7 +143,8 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         symlink(std::path::absolute(binary()?)?, bin.path().join("conclave"))?;
         let path = format!("{}:{}", bin.path().display(), std::env::var("PATH")?);
         let typed = |command: &str| {
-            // A test run that a script started in the background ignores SIGINT, and its children inherit that.
+            // Restore the default handling of SIGINT. If a script started the tests in the background, the test process
+            // ignores SIGINT, and its children would ignore it too.
             let mut shell = Command::new("env");
             shell.args(["--default-signal=INT", "sh", "-c", &format!("{export}\n{command}")]).env("PATH", &path);
             shell

@@ -47,7 +47,7 @@ const ALL_WITHIN: Duration = Duration::from_secs(50);
 enum ItemKind {
     Plain,
     Late,
-    /// The item belongs to this group.
+    /// The item is sent in the item group with this number.
     Grouped(u64),
     /// The consumer nacks every delivery of the item.
     Poison,

@@ -136,7 +136,7 @@ fn path_in_checkout(path: &str) -> Result<PathBuf> {
     Ok(Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("..").join(path))
 }
 
-/// Starts a host and a gateway of this program.
+/// Starts one host and one gateway, both from the binary `program`.
 fn start_cluster(program: &Path) -> Result<Cluster> {
     let folder = TempDir::new()?;
     let place = |name: &str| -> Result<NodeConfig> {
@@ -158,7 +158,8 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
     run_commands_against_cluster(path, &program, &cluster).await
 }
 
-/// Runs all commands of a page that needs the room `first-room` and the methods for room state or commits.
+/// Runs all commands of a documentation page. First creates the room `first-room`, and waits until the cluster accepts
+/// state writes and commits.
 async fn run_commands_in_first_room(path: &str) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
@@ -170,7 +171,7 @@ async fn run_commands_in_first_room(path: &str) -> Result<()> {
     run_commands_against_cluster(path, &program, &cluster).await
 }
 
-/// Runs all commands of a page against a cluster that already serves. `program` must be an absolute path.
+/// Runs all commands of the manual page at `path` against a running cluster. `program` must be an absolute path.
 async fn run_commands_against_cluster(path: &str, program: &Path, cluster: &Cluster) -> Result<()> {
     let steps = steps(&std::fs::read_to_string(path_in_checkout(path)?)?);
     let bin = TempDir::new()?;

@@ -68,8 +68,9 @@ pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     Ok(rows(&ours[0], &peers))
 }
 
-/// Measures this build and an earlier build. A difference of 5% is smaller than the machine's drift between two rounds,
-/// so both clusters run at the same time and take many short turns at each workload.
+/// Measures this build and an earlier build. The machine's speed drifts by more than 5% between two rounds, which would
+/// hide a difference of that size. Both clusters therefore run at the same time, and each workload alternates between
+/// them in many short measurements.
 pub async fn run_beside_earlier_build() -> Result<Vec<Row>> {
     let mut results = [System::Ours, System::Before].map(|system| Works { system, turns: Vec::new() });
     let rounds = rounds(ROUNDS)?;
@@ -78,7 +79,8 @@ pub async fn run_beside_earlier_build() -> Result<Vec<Row>> {
         let clusters = [Ours::start().await?, Ours::before().await?];
         for pair in 0..PAIRS_PER_ROUND {
             let mut measured = [Vec::new(), Vec::new()];
-            // The builds take turns at going first, because the second one runs beside the first one's compactions.
+            // Alternate which build runs first. The build that runs second is at a disadvantage, because the first
+            // one's compactions may still be running.
             let order = if (round + pair) % 2 == 0 { [0, 1] } else { [1, 0] };
             for (one, build) in WORKS.into_iter().flat_map(|one| order.map(|build| (one, build))) {
                 let suffix = format!("-{pair}");

@@ -1,4 +1,4 @@
-//! Measures commits of 1, 8 and 64 writes, and the same writes one by one, in turns.
+//! Measures commits of 1, 8 and 64 writes, alternating with the same writes sent one by one.
 
 use std::time::Duration;
 
@@ -14,16 +14,17 @@ use crate::bench::{Bench, ROUNDS, Span, measurement_duration_from_env};
 use crate::load::{Progress, Tally};
 use crate::probe::Round;
 
-/// Number of clients, each with one request in flight. With commits of 64 writes they queue 1,536 writes, and a shard
-/// accepts 2,048.
+/// Number of clients, each with one request in flight. With commits of 64 writes, the clients queue 1,536 writes in
+/// total, which stays below a shard's limit of 2,048.
 pub const CLIENTS: usize = 24;
 const ROOM: &str = "commit-cost";
 /// Unmeasured load before each round. Warm-up and round are short, because there are 24 rounds.
 const WARM_UP: Duration = Duration::from_millis(400);
 const ROUND: Duration = Duration::from_millis(1_500);
 
-/// The workloads of one form in the order in which they run. Flushes and compactions can outlast the commits of 64
-/// writes, so neither of the two workloads that the target compares runs directly after those commits.
+/// Order in which the workloads run, first with unary calls and then with session frames. The performance target
+/// compares single writes with commits of 8 writes. Neither runs directly after the commits of 64 writes, whose flushes
+/// and compactions may still be in progress.
 const TURN: [Grouping; 4] = [
     Grouping::Commits { writes: 64 },
     Grouping::Commits { writes: 1 },
@@ -38,7 +39,8 @@ pub struct Measurement {
     pub round: Round,
 }
 
-/// Returns the rounds of all workloads, in the order in which they ran.
+/// Measures all workloads in several rounds. Returns one measurement per workload and round, in the order in which they
+/// ran.
 pub async fn measure(bench: &Bench) -> Result<Vec<Measurement>> {
     let mut writers = Vec::with_capacity(CLIENTS);
     for (number, client) in bench.clients(ROOM, CLIENTS).await?.into_iter().enumerate() {

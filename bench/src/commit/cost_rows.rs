@@ -6,9 +6,9 @@ use crate::probe::{Round, median};
 use crate::ratio::Ratios;
 use crate::report::{OURS, Row, Target};
 
-/// The commit whose CPU time has a target.
+/// A commit of eight writes. The benchmark's target for CPU time applies to commits of this size.
 const COMMIT_OF_EIGHT: Grouping = Grouping::Commits { writes: 8 };
-/// Number of single writes that must cost more CPU time than one commit of eight writes.
+/// Target: one commit of eight writes must cost no more CPU time than this number of single writes.
 const SINGLE_WRITES_PER_COMMIT_OF_EIGHT: f64 = 3.0;
 const GROUPINGS: [Grouping; 4] =
     [Grouping::SingleWrites, Grouping::Commits { writes: 1 }, COMMIT_OF_EIGHT, Grouping::Commits { writes: 64 }];

@@ -18,8 +18,8 @@ const EXTRA_TIME: Duration = Duration::from_secs(90);
 const COMMITS_PER_SECOND: u32 = 50;
 /// Typing speed of each editor.
 const KEYSTROKES_PER_SECOND: u32 = 10;
-/// Target for the achieved rate of commits. The rate includes the wait for the last response, so it stays a little
-/// below the scheduled rate.
+/// Minimum rate of commits that the run must achieve. The target is a little below `COMMITS_PER_SECOND`, because the
+/// measured time includes the wait for the last response.
 const LOWEST_COMMITS_PER_SECOND: f64 = 49.0;
 
 pub async fn run(bench: &Bench) -> Result<Vec<Row>> {

@@ -1,4 +1,5 @@
-//! A client that repeats a put, a send and a post, either one by one or grouped into commits.
+//! A client that repeats three writes: it puts a state entry, sends a queue item and posts a message. The writes go
+//! either one by one or grouped into commits.
 
 use anyhow::Result;
 use conclave_client::{Client, ClientError, FromResponse, Session};

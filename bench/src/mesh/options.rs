@@ -1,4 +1,4 @@
-//! The size and length of a run.
+//! Options of a benchmark run, such as its number of agents and its duration.
 
 use std::time::Duration;
 
@@ -8,7 +8,8 @@ use super::COMMITS_PER_SECOND;
 use crate::bench::measurement_duration_from_env;
 
 const DEFAULT_LENGTH: Duration = Duration::from_secs(30);
-/// A meshwork has at most 200 agents, and two of them do not wait.
+/// Maximum number of waiting agents per meshwork (team of agents). A meshwork has at most 200 agents, and the benchmark
+/// needs two of them as the sender and the offline agent.
 const MAX_AGENTS: usize = 198;
 /// The most unconfirmed messages that an agent can have.
 const MAX_UNCONFIRMED: usize = 1_000;
@@ -17,7 +18,7 @@ pub struct Options {
     pub meshworks: usize,
     /// Number of waiting agents in each meshwork.
     pub agents: usize,
-    /// Length of each of the two measurements of CPU time.
+    /// Duration of each of the two CPU time measurements: one without commits, and one with commits.
     pub length: Duration,
 }
 

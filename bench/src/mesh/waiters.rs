@@ -15,9 +15,9 @@ use super::options::Options;
 use super::{agent_name, mesh_name};
 
 const HOLD_SECONDS: u32 = 3_600;
-/// Number of meshworks whose waits are being opened at the same time.
+/// Number of meshworks (teams of agents) whose agents start their `wait` calls at the same time.
 const OPENING_MESHWORKS: usize = 8;
-/// Time after which a message counts as lost.
+/// Time after which a message that has not woken its recipient counts as lost.
 const WAKE_WITHIN: Duration = Duration::from_secs(10);
 
 /// The waiting agents. Dropping them closes their connections.
@@ -27,7 +27,8 @@ pub struct Waiters {
 }
 
 impl Waiters {
-    /// Opens all waits on the gateway at `address`, and returns when the boards that `owner` reads show all of them.
+    /// Starts a `wait` call for each agent on the gateway at `address`. Returns once `owner` sees every agent as
+    /// waiting on the board of its meshwork.
     pub async fn open(address: &str, key: &str, owner: &Window, options: &Options) -> Result<Waiters> {
         // Only one agent is woken at a time.
         let (woken, wakes) = mpsc::channel(1);
@@ -41,7 +42,8 @@ impl Waiters {
         });
         let opened = openings.buffer_unordered(OPENING_MESHWORKS).try_collect::<()>().await;
         let mut waiters = Waiters { tasks, wakes };
-        // The error of a wait says more than the error of the board that does not show the wait.
+        // Report a failed `wait` call first. Its error gives the cause, whereas the error in `opened` may only say that
+        // an agent is not waiting.
         waiters.ensure_all_still_wait()?;
         opened.map(|()| waiters)
     }
@@ -52,7 +54,7 @@ impl Waiters {
         self.tasks.try_join_next().map_or(Ok(()), |ended| Err(reason(ended)))
     }
 
-    /// Returns the time at which the next agent had an answer with a message.
+    /// Waits until the next agent's `wait` call returns a message, and returns the time at which that happened.
     pub async fn next_wake(&mut self) -> Result<Instant> {
         tokio::select! {
             woken = timeout(WAKE_WITHIN, self.wakes.recv()) => woken.ok().flatten().context("an agent did not wake"),

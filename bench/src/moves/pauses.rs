@@ -1,4 +1,5 @@
-//! Computes the pause of each move, and the same figure for equally long intervals without moves.
+//! Computes the pause of each replica move: the duration of the slowest call to the shard during the move. For
+//! comparison, computes the same figure for equally long intervals without moves.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -18,7 +19,8 @@ use crate::writers::Call;
 const LEAST_MOVES: f64 = 100.0;
 const P99_MS: f64 = 200.0;
 
-/// Returns the rows for the pauses of `moves`, and for intervals within the `quiet` phases.
+/// Returns the report rows for the pauses of `moves`. A move's pause is the duration of the slowest call to its shard
+/// during the move. For comparison, also reports the slowest calls in the `quiet` phases, which have no moves.
 pub fn rows(
     config: &str,
     moves: &[SeenMove],
@@ -28,7 +30,8 @@ pub fn rows(
     let time_of = |seen: &SeenMove| seen.began..seen.ended.unwrap_or_else(Instant::now) + AFTER_END;
     let moving = histogram(moves.iter().filter_map(|seen| longest_call(calls.get(&seen.shard)?, &time_of(seen))));
 
-    // A longer interval has a longer slowest call, so the quiet intervals must be as long as a typical move.
+    // The longer an interval is, the slower its slowest call tends to be. For a fair comparison, cut the time without
+    // moves into intervals as long as the median move.
     let mut lengths: Vec<Duration> = moves.iter().map(time_of).map(|time| time.end - time.start).collect();
     lengths.sort();
     let length = *lengths.get(lengths.len() / 2).context("no replica of a shard moved")?;

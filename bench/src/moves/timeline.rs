@@ -1,4 +1,4 @@
-//! Plots the writers' latency for each second of the run, with a vertical line between two phases.
+//! Plots the writers' latency for each second of the run. Vertical lines separate the phases of the run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::writers::Call;
 
 const SIZE: (u32, u32) = (960, 400);
 const TITLE: &str = "Quiet, growth from 3 to 5 hosts, three replacements, quiet";
-/// Names and quantiles of the lines.
+/// Name and latency quantile of each line in the plot.
 const LINES: [(&str, f64); 3] = [("p50", 0.5), ("p99", 0.99), ("longest", 1.0)];
 
 pub fn svg<'a>(phases: &[Phase], calls: impl Iterator<Item = &'a Call>) -> Result<String> {

@@ -55,7 +55,8 @@ impl MoveWatcher {
         newest.is_some_and(|seen| seen.ended.is_none_or(|ended| ended.elapsed() < AFTER_END))
     }
 
-    /// Returns the cluster's own count of ended moves, which includes those of the metadata group.
+    /// Returns the number of replica moves that have ended, according to the cluster table. The number includes moves
+    /// of the metadata group's replicas.
     pub fn ended_moves(&self) -> u64 {
         self.table().map_or(0, |table| table.moves.ended)
     }

@@ -198,7 +198,7 @@ async fn send<S: BatchSender>(client: S, mut bodies: Bodies, mut starts: Starts,
 
 /// Times at which a client begins its calls.
 enum Starts {
-    /// Each call starts immediately, until the phase is over.
+    /// Closed loop: each call starts as soon as the previous call has ended, until the phase is over.
     Closed,
     /// Calls start at the times sent by the pacing thread.
     Paced(mpsc::Receiver<Instant>),

@@ -34,8 +34,8 @@ pub async fn stored_numbers(client: &Client, queue: &str) -> Result<Vec<usize>> 
     }
 }
 
-/// Describes the first contradiction between a writer's calls and the `stored` numbers of its queue. The item of a
-/// failed call may be stored or missing.
+/// Describes the first contradiction between a writer's calls and `stored`, the item numbers found in the writer's
+/// queue. The item of a failed call may be stored or missing.
 pub fn violation(calls: &[Call], stored: &[usize]) -> Option<String> {
     if let Some(pair) = stored.windows(2).find(|pair| pair[0] >= pair[1]) {
         return Some(format!("item {} is stored after item {}", pair[1], pair[0]));

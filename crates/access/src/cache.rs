@@ -7,7 +7,8 @@ use conclave_types::Timestamp;
 
 use crate::Identity;
 
-/// Size at which a generation of entries is full. The cache holds two generations.
+/// Maximum size of one generation of cache entries. The cache holds two generations, and drops the older one when the
+/// newer one reaches this size.
 const GENERATION_BYTES: usize = 16 << 20;
 /// Estimated size of an entry, apart from the parts that grow with the credential.
 const ENTRY_BYTES: usize = 512;

@@ -1,4 +1,4 @@
-//! Defines a verified caller, and decides whether its credential still holds.
+//! Defines a verified caller, and decides whether the caller's credential is still valid.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub struct Identity {
     pub credential: Credential,
 }
 
-/// The kind of a verified credential, with everything that can be revoked about it. Contains no secret.
+/// The kind of a verified credential, with the details needed to check whether it has been revoked. Contains no secret.
 #[derive(Debug, Clone)]
 pub enum Credential {
     /// A participant token, signed by the key `kid`.
@@ -32,7 +32,8 @@ pub enum Credential {
         kid: String,
         operator: bool,
     },
-    /// A token of the identity provider `provider`, which had these settings when the token was verified.
+    /// A token of the identity provider `provider`. `settings` holds the provider's settings at the time when the token
+    /// was verified.
     ProviderToken {
         provider: String,
         settings: Arc<IdentityProvider>,
@@ -68,7 +69,8 @@ impl Identity {
                 expires,
             })
         });
-        // Only a host of a later version can have stored a key that this gateway cannot read.
+        // `claims` is `None` if this gateway cannot parse the stored room key. That happens only if a host of a later
+        // version stored the key.
         Ok(Identity { claims: claims.ok_or_else(ApiError::token_invalid)?.into(), credential: Credential::RoomKey(id) })
     }
 
@@ -113,8 +115,8 @@ impl Identity {
         matches!(self.credential, Credential::OperatorToken | Credential::ApiKey { operator: true, .. })
     }
 
-    /// Refuses invites and operator tokens for the methods that they are not meant for. Their claims alone would not do
-    /// that, because some methods need no scope.
+    /// Refuses a method that an invite or an operator token is not meant for. A check of scopes would not be enough,
+    /// because some methods need no scope.
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
             Credential::OperatorToken => method.kind == Kind::Project,

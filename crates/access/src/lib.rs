@@ -1,9 +1,11 @@
 //! Turns every kind of credential into claims, and manages the credentials of projects.
 //!
-//! `conclave-auth` knows the formats, and the cluster table lists what each project accepts. This crate combines the
-//! two. It calls no host: the gateway proposes the planned changes and looks up room keys.
+//! `conclave-auth` defines the credential formats, and the cluster table lists the credentials that each project
+//! accepts. This crate combines the two. The crate calls no host. It only plans changes to credentials, which the
+//! gateway then proposes. The gateway also looks up room keys.
 //!
-//! Start with [`Verifier`], then [`Identity`] (the result, and whether it still holds) and [`manage`].
+//! Start reading at [`Verifier`]. Then read [`Identity`], which describes a verified credential and checks that it is
+//! still valid, and [`manage`].
 
 mod cache;
 mod identity;

@@ -124,14 +124,16 @@ impl Context<'_> {
         Ok(project)
     }
 
-    /// Returns the command for a change, and the table as the command will leave it. Trying the command here gives
-    /// typed errors; the metadata group would return only a text.
+    /// Returns the command for a change, and the cluster table as it will be after the command. The command is first
+    /// applied to a local copy of the table, because that gives typed errors. The metadata group would return only an
+    /// error message.
     fn change(&self, project: &ProjectId, change: Change) -> Result<(Option<MetaCommand>, ClusterTable), ApiError> {
         let command =
             MetaCommand::ChangeAccess(ChangeAccess { project: project.clone(), now: self.now, change }.into());
         let table = match conclave_cluster::apply::apply(Some(self.table), &command).map_err(api_error)? {
             Applied::Changed(table) => table,
-            // This gateway's table may be old, so the command must be committed anyway.
+            // The command changes nothing in this gateway's copy of the cluster table. Commit it anyway, because the
+            // copy may be out of date.
             Applied::Unchanged => self.table.clone(),
         };
         Ok((Some(command), table))
@@ -164,7 +166,7 @@ fn project_in(field: &'static str, name: &str) -> Result<ProjectId, ApiError> {
     project.ok_or_else(|| ApiError::name_invalid(&NameError { field, rule }))
 }
 
-/// Parses a name, and reports an error under the request's name for the field.
+/// Parses a name. An error names `field`, the request field that held the text.
 fn name_in<T: std::str::FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
 }

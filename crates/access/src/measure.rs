@@ -9,7 +9,8 @@ use conclave_types::{ClusterUuid, FeatureLevel, ProjectId, ReplicaId, Timestamp}
 
 use crate::{Verifier, signing_key_for_operator};
 
-/// Number of different tokens. So many do not fit into the processor's fastest caches, as on a busy gateway.
+/// Number of different tokens. The number is large, so that the tokens overflow the processor's fastest caches, as they
+/// do on a busy gateway.
 const TOKENS: u32 = 10_000;
 const CACHED_ROUNDS: u32 = 20;
 
@@ -20,7 +21,7 @@ pub struct Verification {
     pub cached: Duration,
 }
 
-/// Verifies many tokens once, and then repeatedly in turn.
+/// Measures the mean time to verify a token, both the first time and once the token is cached.
 pub async fn verification() -> Verification {
     let project: ProjectId = "bench".parse().expect("a valid project id");
     let cluster_token: ClusterToken = "the token of no real cluster".parse().expect("a valid cluster token");

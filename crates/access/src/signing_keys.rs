@@ -10,7 +10,8 @@ use conclave_types::{ProjectId, Timestamp};
 
 /// Id of the key that signs operator tokens. The ids of stored keys have no dot, so none can equal this id.
 pub(crate) const OPERATOR_TOKEN_KID: &str = "cluster.operator";
-/// Start of the id of the key with which operators sign participant tokens. The project's id follows.
+/// Prefix of the id of the key with which operators sign a project's participant tokens. The full key id is this prefix
+/// followed by the project's id.
 const OPERATORS_KID_PREFIX: &str = "operator.";
 const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 
@@ -60,8 +61,9 @@ pub fn operator_token(table: &ClusterTable, cluster_token: &ClusterToken, now: T
     conclave_auth::mint(&operator_token_key(&RootKey::new(cluster_token.root_key(table))), &spec, now)
 }
 
-/// Returns the key with which an operator signs a project's participant tokens. That is the project's built-in key
-/// until the key is rotated or revoked, because gateways of version 0.1.0 know no other key.
+/// Returns the key with which an operator signs a project's participant tokens. Prefers the project's built-in key,
+/// because gateways of version 0.1.0 know no other key. Once the built-in key is rotated or revoked, returns a key that
+/// is derived from the cluster's root key.
 pub fn signing_key_for_operator(
     table: &ClusterTable,
     cluster_token: &ClusterToken,
@@ -85,7 +87,7 @@ pub(crate) fn check_project_exists(table: &ClusterTable, project: &ProjectId) ->
     }
 }
 
-/// True if `kid` names a key with which operators sign participant tokens. Such a key never ends.
+/// True if `kid` names a key with which operators sign participant tokens. Such a key never expires.
 pub(crate) fn is_operators_key(kid: &str) -> bool {
     kid.starts_with(OPERATORS_KID_PREFIX)
 }

@@ -19,7 +19,7 @@ use crate::cache::{Cache, Entry};
 use crate::signing_keys::{OPERATOR_TOKEN_KID, SigningKeys};
 use crate::{Credential, Identity};
 
-/// Maximum size of a credential. The tokens of identity providers are the largest.
+/// Maximum size of a credential. The limit is sized for tokens from identity providers, the largest kind of credential.
 pub(crate) const MAX_CREDENTIAL_BYTES: usize = 16 << 10;
 /// Time after which the token of an identity provider is verified again, because the provider may withdraw its key.
 const PROVIDER_TOKEN_CACHED_MS: u64 = 60_000;
@@ -41,7 +41,8 @@ pub struct Verifier {
 #[derive(Debug)]
 pub enum Verified {
     Caller(Arc<Identity>),
-    /// A room key with a valid signature. Ask its room for the rest; see [`Identity::of_room_key`].
+    /// A room key with a valid signature. The caller must still look up the key's participant and permissions in the
+    /// key's room; see [`Identity::of_room_key`].
     RoomKey(RoomKeyId),
 }
 
@@ -65,8 +66,9 @@ impl Verifier {
         if credential.len() > MAX_CREDENTIAL_BYTES {
             return Err(ApiError::token_invalid());
         }
-        // The cache only saves work. Revocations are checked on every call, and a cached credential that fails the
-        // check is verified anew, so that every gateway gives the same answer.
+        // The cache only saves work and never changes the answer. Revocations are checked on every call. If a cached
+        // credential fails that check, it is verified from scratch, so the answer is the same as on a gateway that has
+        // not cached it.
         let cached = self.cache.lock().get(credential);
         if let Some(entry) = cached.filter(|entry| now < entry.until && entry.identity.check(table, now).is_ok()) {
             return Ok(Verified::Caller(entry.identity));
@@ -111,7 +113,8 @@ impl Verifier {
     }
 }
 
-/// Finds the identity provider that a token claims to come from. Of several audiences, the first known one decides.
+/// Finds the identity provider that a token claims to come from. If the token has several audiences, uses the first
+/// audience that matches a provider.
 pub(crate) fn provider_of<'a>(
     token: &str,
     table: &'a ClusterTable,

@@ -11,7 +11,7 @@ pub const PREFIX: &str = "ck_";
 /// Start of an API key in MeshAgent's format.
 const MESHAGENT_PREFIX: &str = "ma-";
 
-/// The parts of a written API key, not yet verified.
+/// The parts of an API key, parsed from its text but not yet verified.
 pub struct ApiKeyParts<'a> {
     pub kid: String,
     pub secret: &'a str,
@@ -26,7 +26,7 @@ pub fn write(kid: Uuid, secret: &str) -> String {
 
 /// Writes a key as `ma-{key id}-{project id}-{secret}`.
 pub fn write_for_meshagent(kid: Uuid, project: &ProjectId, secret: &str) -> String {
-    // A hyphen separates the parts, so the ids have a dot where base64 has a hyphen.
+    // Hyphens separate the parts of the key, so replace each hyphen in a base64-encoded id with a dot.
     let short = |id: Uuid| BASE64_URL_SAFE_NO_PAD.encode(id).replace('-', ".");
     format!("{MESHAGENT_PREFIX}{}-{}-{secret}", short(kid), short(project_uuid(project)))
 }
@@ -43,7 +43,8 @@ pub fn split(text: &str) -> Option<ApiKeyParts<'_>> {
     Some(ApiKeyParts { kid: kid.to_string(), secret: parts.next()?, project: Some(project) })
 }
 
-/// Returns the UUID that stands for a project where a client needs one. A project whose id is a UUID keeps that id.
+/// Returns a UUID for the project, for clients that require a project id in UUID form. A project whose id is a UUID
+/// keeps that id.
 pub fn project_uuid(project: &ProjectId) -> Uuid {
     Uuid::try_parse(project.as_str()).unwrap_or_else(|_| {
         let hash: [u8; 32] =

@@ -62,7 +62,7 @@ pub struct Rights {
     pub secrets: PathRights,
     /// Allows creating, listing and revoking room keys. The holder can create a key with any permission in the room.
     pub keys: bool,
-    /// Makes the credential the key of an account at the gateway's MCP endpoint. Grants nothing over gRPC.
+    /// Lets the credential sign in as an account at the gateway's MCP endpoint. Grants nothing over gRPC.
     pub mesh: bool,
 }
 

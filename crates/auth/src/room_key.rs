@@ -1,22 +1,22 @@
 //! Writes and verifies room keys and invites.
 //!
-//! A room key is a prefix and 48 or 64 hexadecimal digits:
+//! A room key consists of a prefix followed by 48 or 64 hexadecimal digits, which encode these fields:
 //!
 //! ```text
 //! slot:u16 room:u64 invite:1 bit number:31 bits  signature: 10 or 18 bytes
 //! ```
 //!
-//! The key states where its record is, so a gateway finds the room without an index. The signature lets the gateway
-//! refuse a forged key without asking a host. Whoever creates a key chooses its prefix, so that the key can look like
-//! the credentials of another product.
+//! The key encodes the location of its stored record, so a gateway finds the room without an index. The signature lets
+//! the gateway refuse a forged key without asking a host. The creator of a key chooses its prefix, so that the key can
+//! look like the credentials of another product.
 
 use conclave_types::{RoomNumber, RoomUid, Slot};
 
 use crate::{RootKey, api_key, seal};
 
-/// Highest number of a key in a room.
+/// Highest number that can identify a room key within its room.
 pub const MAX_NUMBER: u32 = INVITE_BIT - 1;
-/// The rule for a prefix, as a validation error states it.
+/// Text of the validation error for an invalid room key prefix.
 pub const PREFIX_RULE: &str =
     "must be 2 to 16 characters of a-z and _, begin with a letter, end with _, and not begin with ck_";
 
@@ -26,7 +26,7 @@ const ADDRESS_BYTES: usize = 14;
 const SHORT_BYTES: usize = 24;
 const LONG_BYTES: usize = 32;
 
-/// Identifies a room key, or the invite that stands for the key.
+/// Identifies a room key, or the invite that can be exchanged for that key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoomKeyId {
     pub room: RoomUid,
@@ -35,10 +35,10 @@ pub struct RoomKeyId {
     pub is_invite: bool,
 }
 
-/// The length of a written room key.
+/// The length of a room key in its text form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyLength {
-    /// 48 digits, with a signature of 80 bits.
+    /// 48 hexadecimal digits, which include a signature of 80 bits.
     Short,
     /// 64 digits, with a signature of 144 bits.
     Long,
@@ -54,7 +54,7 @@ pub fn is_valid_prefix(prefix: &str) -> bool {
 }
 
 impl RoomKeyId {
-    /// Returns the key as its holder sends it. `prefix` must be [valid](is_valid_prefix).
+    /// Returns the text of the key, which a client sends as its credential. `prefix` must be [valid](is_valid_prefix).
     pub fn write(self, root: &RootKey, prefix: &str, length: KeyLength) -> String {
         let number = self.number | if self.is_invite { INVITE_BIT } else { 0 };
         let address =
@@ -64,7 +64,8 @@ impl RoomKeyId {
         format!("{prefix}{}{}", hex::encode(address), hex::encode(&tag[..bytes - ADDRESS_BYTES]))
     }
 
-    /// Returns the id in a written key, or `None` if the text is not a room key or invite of this cluster.
+    /// Verifies the text form of a room key or invite, and returns the id that it contains. Returns `None` if the text
+    /// is not a room key or invite of this cluster.
     pub fn verify(root: &RootKey, text: &str) -> Option<RoomKeyId> {
         let (prefix, digits) = text.split_at(text.rfind('_')? + 1);
         if !is_valid_prefix(prefix) || ![2 * SHORT_BYTES, 2 * LONG_BYTES].contains(&digits.len()) {
@@ -83,7 +84,8 @@ impl RoomKeyId {
     }
 }
 
-/// Returns the input of the signature. It includes the length, so that a long key cannot be cut to a short one.
+/// Returns the bytes that the key's signature covers. They include the key's length, so that a long key cannot be
+/// truncated into a valid short key.
 fn signed_bytes(address: &[u8], key_bytes: usize, prefix: &str) -> Vec<u8> {
     [address, &[key_bytes as u8], prefix.as_bytes()].concat()
 }

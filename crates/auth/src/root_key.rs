@@ -1,4 +1,5 @@
-//! Derives the secrets of API keys, room keys and the operator, and encrypts the secrets of rooms.
+//! Derives the secrets behind API keys, room keys and operator tokens. Also encrypts the secret values that clients
+//! store in rooms.
 //!
 //! Everything here follows from one root key. Nodes compute the root key from the cluster token, which is in their
 //! configuration and not in their data folders. A copy of a host's disk therefore reveals none of these secrets.
@@ -20,7 +21,8 @@ const SECRET_FORMAT: u8 = 1;
 #[derive(Clone, PartialEq, Eq)]
 pub struct RootKey(pub(crate) [u8; 32]);
 
-/// The place of a secret. An encrypted value can be decrypted only at the place that it was encrypted for.
+/// Identifies a secret by project, room and name. An encrypted value can be decrypted only with the same three values
+/// that it was encrypted for.
 #[derive(Debug, Clone, Copy)]
 pub struct SecretPlace<'a> {
     pub project: &'a ProjectId,
@@ -33,7 +35,8 @@ impl RootKey {
         RootKey(bytes)
     }
 
-    /// Returns the secret of the signing key with this id. The bytes of the text sign tokens.
+    /// Returns the secret of the signing key with this id, as hexadecimal text. Tokens are signed with the bytes of
+    /// that text, without decoding it.
     pub fn signing_secret(&self, kid: &str) -> String {
         hex::encode(seal::tag(&self.0, b"conclave signing key 1", kid.as_bytes()))
     }
@@ -52,7 +55,8 @@ impl RootKey {
         [&[SECRET_FORMAT], &nonce[..], &encrypted.expect("a secret is far below the cipher's limit")].concat()
     }
 
-    /// Decrypts a secret. Returns `None` if the bytes were changed, or were encrypted for another place or cluster.
+    /// Decrypts a secret. Returns `None` if the bytes were changed, or were encrypted for another cluster, project,
+    /// room or secret name.
     pub fn decrypt_secret(&self, place: SecretPlace<'_>, stored: &[u8]) -> Option<Vec<u8>> {
         let (nonce, encrypted) = stored.strip_prefix(&[SECRET_FORMAT])?.split_first_chunk::<NONCE_BYTES>()?;
         self.cipher(place.project).decrypt(&(*nonce).into(), Payload { msg: encrypted, aad: &place.to_bytes() }).ok()

@@ -19,7 +19,8 @@ pub(crate) fn tag(secret: &[u8; 32], label: &'static [u8], body: &[u8]) -> [u8; 
     mac(secret, label, body).finalize().into_bytes().into()
 }
 
-/// Checks in constant time that the body's HMAC tag begins with `start`. The caller must fix the length of `start`.
+/// Checks in constant time that the body's HMAC tag begins with `start`. The caller must require a fixed length of
+/// `start`, because a very short prefix is easy to guess.
 pub(crate) fn begins_tag(secret: &[u8; 32], label: &'static [u8], body: &[u8], start: &[u8]) -> bool {
     mac(secret, label, body).verify_truncated_left(start).is_ok()
 }

@@ -46,12 +46,13 @@ impl fmt::Debug for TokenKey {
 /// The origin of a signing key, which decides some rules for the key's tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyKind {
-    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0, in which an empty list in
-    /// place of a section of the `api` grant grants the whole section.
+    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0: if a section of the `api`
+    /// grant is an empty list, the token has all permissions of that section.
     BuiltIn,
-    /// An API key. Its tokens may name the project by its UUID, and must not have a list in place of a section.
+    /// An API key. Its tokens may name the project by its UUID. No section of a token's `api` grant may be a JSON
+    /// array.
     ApiKey,
-    /// An API key for MeshAgent's libraries. Its tokens may also omit `exp`.
+    /// An API key for MeshAgent's libraries. Its tokens follow the rules of other API keys, but may omit `exp`.
     MeshAgent,
 }
 
@@ -74,7 +75,7 @@ impl fmt::Display for TokenId {
     }
 }
 
-/// The fields of a JWT that say how to verify it. Nobody vouches for them yet.
+/// The fields of a JWT that say how to verify it. The signature is not checked yet, so the fields cannot be trusted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Unverified {
     /// The id of the signing key if the token claims to be a participant token; `None` for any other JWT.

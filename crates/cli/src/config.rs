@@ -119,7 +119,8 @@ impl LogBounds {
     pub const DEFAULT: LogBounds = LogBounds { compact_after_entries: 50_000, keep_entries: 10_000 };
 }
 
-/// The hosts through which a host finds its cluster. A host whose data folder belongs to a cluster needs neither list.
+/// Two lists of hosts through which a host finds its cluster. Neither list is needed once the host's data folder
+/// belongs to a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Bootstrap {
     /// Hosts that create the cluster. A host that is not among them joins their cluster.
@@ -129,7 +130,7 @@ pub struct Bootstrap {
 }
 
 impl Bootstrap {
-    /// Returns the addresses of both lists, each once, except the address `own`.
+    /// Returns the addresses in `initial_hosts` and `join`, each once, except the address `own`.
     pub fn other_hosts(&self, own: &str) -> Vec<String> {
         let more = self.join.iter().filter(|host| !self.initial_hosts.contains(host));
         self.initial_hosts.iter().chain(more).map(Address::to_string).filter(|host| host != own).collect()

@@ -83,7 +83,8 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let folder = folder::look(config, cluster.as_ref());
     findings.push(folder.finding);
     findings.extend(check_data_disk(&config.data).await);
-    // With a used folder, the host that answers at the address may be this very host.
+    // Check that the address is free only if the data folder is new. Otherwise the host may already be running, and
+    // would itself answer at the address.
     if !folder.is_used
         && let Some(advertise) = &config.advertise
         && let Err(error) = arrival::check_address_is_free(&client, &advertise.to_string()).await

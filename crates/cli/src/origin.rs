@@ -9,7 +9,8 @@ use conclave_cluster::{ClusterTable, DataFolder, FolderError, MetaClient, Origin
 
 use crate::config::{Bootstrap, HostConfig};
 
-/// Time for which a new host that is no founder looks for its cluster before it goes on starting.
+/// Time for which a new host keeps asking other hosts for the cluster before it continues its startup. Does not apply
+/// to the hosts that create the cluster.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Reason why a host cannot start with its configuration and its data folder.
@@ -41,7 +42,8 @@ pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Optio
     let own = config.own_address().to_string();
     let is_founder = config.bootstrap.initial_hosts.iter().any(|host| host.to_string() == own);
     let was_founder = matches!(used_folder(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
-    // A host that advertises the address of its listener may turn out to be a founder once that address is resolved.
+    // Without an `advertise` setting, a host uses its listen address. If that address is a name, it may resolve to one
+    // of the initial hosts, which makes this host a founder.
     let may_be_founder = !config.bootstrap.initial_hosts.is_empty()
         && config.advertise.is_none()
         && own.parse::<std::net::SocketAddr>().is_err();
@@ -60,8 +62,9 @@ pub fn used_folder(config: &HostConfig) -> Result<Option<DataFolder>, FolderErro
     }
 }
 
-/// Returns the origin with which the host at the address `own` opens its data folder. `used` is the result of
-/// [`used_folder`]. [`DataFolder::open`] refuses the returned origin if the folder records a different one.
+/// Decides whether the host at the address `own` opens its data folder as a founder of its cluster or as a host that
+/// joined. `used` is the result of [`used_folder`]. [`DataFolder::open`] refuses the returned origin if the folder
+/// records a different one.
 pub fn choose(
     config: &HostConfig,
     own: &str,
@@ -72,7 +75,8 @@ pub fn choose(
     let initial_hosts: Vec<String> = initial_hosts.iter().map(ToString::to_string).collect();
     let recorded = used.map(DataFolder::origin);
     if initial_hosts.iter().any(|host| host == own) {
-        // A host that joined a cluster may have taken the address of a founder, and may now get its configuration too.
+        // Being listed in `initial_hosts` does not always make this host a founder. The host may have joined later
+        // under a founder's address, and may now be started with that founder's configuration.
         let has_joined = used.is_some_and(|folder| *folder.origin() == Origin::Joined && folder.cluster().is_some());
         return Ok(if has_joined { Origin::Joined } else { Origin::founder(initial_hosts, own)? });
     }
@@ -104,7 +108,7 @@ mod tests {
         Origin::founder(vec!["a:1".to_owned(), "b:1".to_owned()], "a:1").unwrap()
     }
 
-    /// Returns the origin of the host `own`, or the text of its error.
+    /// Returns the `Origin` that `choose` picks for the host at the address `own`, or the error message.
     fn chosen(
         data: &TempDir,
         own: &str,

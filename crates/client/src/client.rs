@@ -23,7 +23,8 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 /// Flow-control windows large enough for many replies in flight; the HTTP/2 default is 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
-/// Maximum size of one response or session frame. Servers of this version send at most 4 MiB.
+/// Maximum size of one response or session frame. The limit is only a safeguard: servers of this version send at most 4
+/// MiB.
 pub(crate) const MAX_ANSWER_BYTES: usize = 40 << 20;
 
 /// A connection to a gateway. The connection is reopened automatically if it breaks. Clones are cheap and share the
@@ -151,8 +152,8 @@ fn bearer(token: &str) -> Result<MetadataValue<Ascii>, ClientError> {
     Ok(authorization)
 }
 
-/// Returns the endpoint for `address`, and the network that reaches it. An `https://` URL turns the operating system's
-/// network into TLS.
+/// Returns the endpoint for `address`, and the network through which to connect. If `network` is the operating system's
+/// plain TCP and `address` is an `https://` URL, the returned network uses TLS.
 fn network_and_endpoint(network: &Network, address: &str) -> Result<(Network, Endpoint), ClientError> {
     let scheme = if matches!(network, Network::Tls(_)) { "https" } else { "http" };
     let url = if address.contains("://") { address.to_owned() } else { format!("{scheme}://{address}") };
@@ -186,7 +187,7 @@ fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut next = error.source();
     while let Some(error) = next {
-        // A wrapper often repeats the text of its cause.
+        // An error's message often ends with the message of its cause. Skip the cause in that case.
         let cause = error.to_string();
         if !text.ends_with(&cause) {
             text = format!("{text}: {cause}");

@@ -49,7 +49,7 @@ enum State<E> {
     Open {
         // Boxed, because `Streaming` is many times larger than the other variants of this enum.
         stream: Box<Streaming<E>>,
-        /// True once any element has arrived on this stream.
+        /// True once any response has arrived on this stream.
         heard: bool,
     },
     Lost {

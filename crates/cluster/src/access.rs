@@ -49,7 +49,7 @@ static EMPTY: ProjectAccess = ProjectAccess {
     providers: BTreeMap::new(),
 };
 
-/// True if the key was revoked, or if its end is not after `now`.
+/// True if the key was revoked, or if it expires at or before `now`.
 pub fn has_ended(key: &ApiKeyRecord, now: Timestamp) -> bool {
     key.revoked || key.ends_ms.is_some_and(|end| end <= now.0)
 }

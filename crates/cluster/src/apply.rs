@@ -71,7 +71,7 @@ pub enum MetaRefusal {
     Invalid(#[from] TableError),
 }
 
-/// A Raft group that cannot do without a lost store.
+/// A Raft group whose only replica was on a store that has been lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LostGroup {
     Metadata,
@@ -229,7 +229,8 @@ fn raise_feature_level(table: &mut ClusterTable, level: FeatureLevel, asked: Tab
     Ok(())
 }
 
-/// Refuses to change the hosts of a cluster in which some hosts may not understand moves yet.
+/// Fails if the cluster's feature level is too low for moving replicas between hosts. Below that level, some hosts may
+/// run a version that cannot move replicas.
 pub(crate) fn require_level_for_moves(table: &ClusterTable) -> Result<(), TableError> {
     match table.feature_level >= MOVES_FEATURE_LEVEL {
         true => Ok(()),

@@ -1,7 +1,8 @@
 //! Lets a host with a new data folder find out whether its cluster exists already.
 //!
-//! A host makes these calls before it binds its listener. Founders that start together then refuse each other's
-//! connections at once, instead of accepting them and waiting for each other.
+//! A host asks the other hosts before it binds its own listener. If the first hosts of a new cluster start together,
+//! their connections to each other are therefore refused at once. With bound listeners, each host would wait for the
+//! others' answers.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,11 +17,12 @@ use crate::identity::{DataFolder, FolderError};
 use crate::table::{ClusterTable, TableRevision};
 use crate::token::ClusterToken;
 
-/// The caller's id in probes. The host has no id that the cluster could know.
+/// Placeholder node id that this host sends in probes, because a host with a new data folder has no id that the cluster
+/// knows.
 const NO_NODE: NodeUuid = NodeUuid([0; 16]);
 /// Time limit for asking one host.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
-/// Interval between the warnings of a host that cannot take a place yet.
+/// Interval between warnings while a host with an empty data folder waits to replace the node that had its address.
 const WARN_INTERVAL: Duration = Duration::from_secs(5);
 
 /// True if the folder has no identity yet, or has not recorded a cluster id.
@@ -31,9 +33,11 @@ pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
     }
 }
 
-/// True if the table lists the folder's own node. A host records the cluster id only after it has been listed, so a
-/// crash can leave a folder that looks new and already holds votes and acknowledged writes. That host must start as
-/// itself: the groups that it would [wait for](wait_until_place_can_be_taken) may need exactly this folder.
+/// True if the cluster table lists the node id that is stored in the data folder at `path`. A host records the cluster
+/// id only after it has been listed. After a crash, a folder may thus look new although it holds votes and acknowledged
+/// writes. Such a host must start with its existing data, and must not [wait to replace its own
+/// node](wait_until_place_can_be_taken). That wait could last forever, because the node's Raft groups may need this
+/// folder for a majority.
 pub fn is_listed(path: &Path, token: &ClusterToken, table: &ClusterTable) -> bool {
     DataFolder::open_existing_node_folder(path, token).is_ok_and(|folder| table.node(folder.node()).is_some())
 }
@@ -44,8 +48,9 @@ pub async fn find_cluster(client: &MetaClient, seeds: &[String]) -> Option<Clust
     tables.into_iter().flatten().flatten().max_by_key(|table| table.revision)
 }
 
-/// Like [`find_cluster`], but asks again for up to `patience`. A new pod often cannot reach the other hosts in its first
-/// seconds, until DNS and network policies know it. Gives up at once if a seed has another cluster token.
+/// Like [`find_cluster`], but retries for up to `patience`. A new pod often cannot reach the other hosts in its first
+/// seconds, until DNS and network policies have been updated for the pod. Gives up at once if a host in `seeds` has a
+/// different cluster token.
 pub async fn wait_for_cluster(client: &MetaClient, seeds: &[String], patience: Duration) -> Option<ClusterTable> {
     let deadline = Instant::now() + patience;
     let mut pause = Backoff::default();
@@ -68,17 +73,18 @@ pub async fn wait_for_cluster(client: &MetaClient, seeds: &[String], patience: D
 }
 
 async fn table_of(client: &MetaClient, address: &str) -> Option<ClusterTable> {
-    // Probe first, because a host without a table would leave the request for one unanswered.
+    // Probe first: a host that has no cluster table yet would never answer `watch_table`.
     client.probe(address, NO_NODE).await.ok()?.cluster?;
     let mut tables = client.watch_table(address, TableRevision(0)).await.ok()?;
     ClusterTable::from_wire(tables.message().await.ok()??.table?).ok()
 }
 
-/// Waits until an empty host at the address `advertise` can safely take the place of the node that had this address.
-/// Returns the newest table, which is `table` itself if it lists no such node.
+/// Waits until a host with an empty data folder can safely replace the node that the cluster table lists at the address
+/// `advertise`. Returns the newest table, which is `table` itself if it lists no node at that address.
 ///
-/// Taking a node's place retires its replicas for ever. The node's old folder may only be unmounted, and may be the one
-/// thing that can bring a group back. So every group of the node must have a majority without the node.
+/// Taking a node's place retires its replicas for ever. But the node's old data folder may be intact and merely
+/// unmounted, and a Raft group that has lost its majority may need that folder to recover. The host therefore waits
+/// until each of the node's groups has a majority without the node.
 pub async fn wait_until_place_can_be_taken(
     client: &MetaClient,
     mut table: ClusterTable,
@@ -91,7 +97,9 @@ pub async fn wait_until_place_can_be_taken(
             return table;
         };
         let reports = ask_hosts(client, &table).await;
-        // Read the table after the reports, from all hosts. An older table could hide a store number that is in use.
+        // Fetch the newest cluster table from all hosts, and only after their reports. This host must pick a store
+        // number above the one that the table lists for the node. With an outdated table, it could pick a number that
+        // is already in use.
         let hosts: Vec<String> = table.present_nodes().map(|node| node.address.clone()).collect();
         let newest = find_cluster(client, &hosts).await;
         if let Some(newest) =
@@ -99,7 +107,8 @@ pub async fn wait_until_place_can_be_taken(
         {
             table = newest;
         }
-        // If the node itself answers, it listens where this host is about to, and this host fails to bind.
+        // Stop waiting if the old node itself answers. That node still listens on this host's address, so this host
+        // will fail to bind the address and cannot replace the node.
         let Some(group) = group_that_needs(&table, &reports, node).filter(|_| !reports.contains_key(&node)) else {
             return table;
         };

@@ -35,12 +35,14 @@ use health::Health;
 use leaders::LoadMeter;
 pub use progress::{MoveProgress, MoveStep, Progress, progress};
 
-/// Pause between two rounds while replicas or leaders are moving.
+/// Pause between two rounds of balancing decisions, while replicas or leaders are moving.
 const BUSY_INTERVAL: Duration = Duration::from_millis(200);
-/// Pause between two rounds in a cluster at rest. A change of the table ends this pause early.
+/// Pause between two balancing rounds while no replica or leader is moving. A change of the cluster table ends this
+/// pause early.
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Settings of the controller. The settings of the host that leads the metadata group apply.
+/// Settings of the controller that moves replicas and leaders between hosts. Only the settings of the host that leads
+/// the metadata group take effect.
 #[derive(Debug, Clone)]
 pub struct BalanceOptions {
     /// Time without an answer after which a host's replicas are rebuilt on other hosts. Default 30 minutes. `None` waits
@@ -100,12 +102,13 @@ struct Memory {
     load: LoadMeter,
 }
 
-/// Records since when a condition has held without interruption, for each node.
+/// Records, for each node, the time since which a condition has been continuously true.
 #[derive(Default)]
 struct Since(BTreeMap<NodeUuid, Instant>);
 
 impl Since {
-    /// Records that the condition holds for exactly these nodes, and returns how long it has held for each.
+    /// Records that the tracked condition now holds for `nodes` and for no other node. Returns, for each of these
+    /// nodes, how long the condition has held without interruption.
     fn observe(&mut self, nodes: impl Iterator<Item = NodeUuid>, now: Instant) -> BTreeMap<NodeUuid, Duration> {
         self.0 = nodes.map(|node| (node, self.0.get(&node).copied().unwrap_or(now))).collect();
         self.0.iter().map(|(node, since)| (*node, now - *since)).collect()
@@ -119,7 +122,8 @@ impl Controller {
         Controller { rules: Rules { replace_after, replication }, balance_leaders_after, client }
     }
 
-    /// Runs rounds whenever `group`, this host's metadata replica, is the leader. Returns when the replica stops.
+    /// Runs balancing rounds whenever `group`, this host's metadata replica, is the leader. Returns when the replica
+    /// stops.
     pub async fn run(&self, endpoint: &MetaEndpoint, group: &Group) {
         let leads = |leadership: &Leadership| matches!(leadership, Leadership::Leader { .. });
         let mut leadership = group.leadership();
@@ -143,16 +147,18 @@ impl Controller {
             };
             sleep(BUSY_INTERVAL).await;
             if !is_busy {
-                // The next round starts after the timeout too.
+                // Ignore the result: the next round starts when the table changes or when the timeout ends.
                 let _ = timeout(IDLE_INTERVAL - BUSY_INTERVAL, tables.changed()).await;
             }
         }
     }
 
-    /// Runs one round. Returns true if work is under way.
+    /// Asks all hosts for their status once, and decides which replicas and leaders to move. Returns true if work is
+    /// under way.
     async fn round(&self, endpoint: &MetaEndpoint, table: &ClusterTable, memory: &mut Memory) -> bool {
         let reports = ask_hosts(&self.client, table).await;
-        // A host that cannot even reach itself learns nothing about the others from their silence.
+        // Skip the round if this host did not answer its own request. The fault may then be local, so missing answers
+        // do not show that other hosts are down.
         if !reports.contains_key(&endpoint.node) {
             return false;
         }

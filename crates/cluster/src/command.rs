@@ -24,8 +24,8 @@ pub enum MetaCommand {
         zone: String,
         store: u32,
     },
-    /// Records that the shard's Raft group has committed its first entry. If a host lost its store while the shard was
-    /// being created, that host's replica of the shard now gets a new id.
+    /// Records that the shard's Raft group has committed its first entry. Also gives a new id to each replica whose
+    /// host lost its store while the shard was being created. Such a replacement is postponed until this command.
     ActivateShard {
         shard: ShardId,
     },
@@ -51,7 +51,7 @@ pub enum MetaCommand {
     ChangePlacement(Box<ChangePlacement>),
 }
 
-/// One round of the controller's decisions; see [`crate::balance`].
+/// One round of decisions about replica moves, made by the leader of the metadata group; see [`crate::balance`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangePlacement {
     /// Revision of the table from which the decisions were made. At any other revision the command changes nothing.
@@ -62,13 +62,13 @@ pub struct ChangePlacement {
     pub lost: BTreeSet<NodeUuid>,
     /// Groups whose move is complete.
     pub end: Vec<GroupId>,
-    /// Groups whose move turns back.
+    /// Groups whose running move is undone: the old replica stays, and the new replica leaves instead.
     pub reverse: Vec<GroupId>,
     pub begin: Vec<WaitingMove>,
 }
 
 impl ChangePlacement {
-    /// Returns decisions that leave `table` as it is.
+    /// Returns a placement change that changes nothing in `table`: it begins, ends and reverses no move.
     pub fn keeping(table: &ClusterTable) -> Self {
         ChangePlacement {
             decided_at: table.revision,

@@ -221,11 +221,13 @@ impl DataFolder {
 
     /// Prepares a new folder for a cluster that exists already. Must be called before the store is opened.
     ///
-    /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then becomes
-    /// that node, with a higher store number, so the cluster rebuilds the node's replicas as after any loss of a store.
-    /// A founder always gets a higher store number, because its first store stands for a vote in the founding.
+    /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then takes over
+    /// that node's id, with a higher store number. The higher number tells the cluster that the node's data is lost, so
+    /// the cluster rebuilds the node's replicas. One of the initial hosts gets a higher store number even if the table
+    /// does not list it. With the first store number, it would take part in creating the cluster again.
     ///
-    /// If the table lists the folder's own node, the folder keeps its store and only records the cluster id.
+    /// If the cluster table already lists the node that this data folder belongs to, the folder keeps its store and
+    /// only records the cluster id.
     pub fn enter_cluster(&self, table: &ClusterTable, advertise: &str, unix_seconds: u32) -> Result<(), FolderError> {
         let predecessor = table.present_nodes().find(|node| node.address == advertise);
         self.identity.change(|record| {

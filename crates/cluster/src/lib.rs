@@ -1,10 +1,11 @@
 //! Cluster metadata: the nodes, the placement of shards, the projects and their credentials.
 //!
 //! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches it. Only
-//! [`MetaCommand`]s change the table, and decisions are made by the proposer, not when a command is applied.
+//! [`MetaCommand`]s change the table. The proposer of a command makes the decisions, and applying the command only
+//! records them.
 //!
-//! This crate must not depend on rooms, openraft, RocksDB or what a host does with its shards. While the metadata group
-//! is down, rooms are still served; only changes to the table are unavailable.
+//! This crate must not depend on rooms, openraft, RocksDB or the host's code for running shards. While the metadata
+//! group is down, rooms are still served; only changes to the table are unavailable.
 //!
 //! Start with [`table`] and [`command`], then [`machine`] (the group's state machine), [`identity`] (a data folder's
 //! identity), [`founding`] (cluster creation), [`membership`] (syncing Raft membership with the table), [`balance`]

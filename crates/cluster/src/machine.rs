@@ -41,7 +41,8 @@ impl MetaMachine {
         Ok((MetaMachine::publishing_to(engine, published)?, watch))
     }
 
-    /// Loads the state machine from the engine. It publishes each of its tables that is newer than the published one.
+    /// Loads the state machine from the engine. The state machine sends each version of the cluster table to
+    /// `published`, unless that channel already holds the same or a later revision.
     pub(crate) fn publishing_to(engine: Arc<dyn Engine>, published: TableSender) -> Result<MetaMachine, EngineError> {
         let table = load(engine.as_ref())?;
         publish(&published, table.clone());

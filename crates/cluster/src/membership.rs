@@ -8,11 +8,12 @@
 //! A leader that the table no longer lists first transfers its leadership. If it removed itself, the group would have to
 //! wait for an election.
 //!
-//! A leader whose table is too old to know one of the group's members changes nothing, because it would undo a move. A
-//! leader with any other outdated table does no harm. Its table may list a replica that has since been replaced, and the
-//! leader may add that replica as a learner. No host answers for a replaced replica id, so that learner never catches
-//! up or becomes a voter. The leader waits for the learner until it sees the newer table or is deposed. The next leader
-//! removes the learner. Raft itself rejects a change by a deposed leader, and a change based on an outdated membership.
+//! If the group has a member that is newer than the leader's table, the leader changes nothing, because removing that
+//! member would undo a move. Any other outdated table does no harm. Such a table may list a replica that has since been
+//! replaced, and the leader may add that replica as a learner. No host answers for a replaced replica id, so that
+//! learner never catches up or becomes a voter. The leader waits for the learner until it sees the newer table or is
+//! deposed. The next leader removes the learner. Raft itself rejects a change by a deposed leader, and a change based
+//! on an outdated membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -38,7 +39,7 @@ pub type Members = BTreeMap<ReplicaId, PeerAddress>;
 pub enum Step {
     /// The membership needs no further change.
     Done,
-    /// Remove these learners, which the table does not list.
+    /// Remove these learners, which the cluster table does not list.
     Remove(BTreeSet<ReplicaId>),
     /// Add this replica, which the table lists, as a learner.
     Add(ReplicaId, PeerAddress),
@@ -103,7 +104,9 @@ fn step_towards(status: &GroupStatus, listed: &Members) -> Step {
         return Step::Done;
     }
     match status.learners.keys().all(|learner| is_learner_caught_up(status, *learner)) {
-        // A leaving leader gets here only if no listed replica votes yet. It stays a voter until it has handed over.
+        // Make the listed replicas voters, and keep this leader as a voter too. A leader that is leaving the group gets
+        // here only if no listed replica is a voter yet. It must stay a voter until it has transferred leadership to
+        // one of them.
         true => Step::Vote(listed.keys().copied().chain([status.replica]).collect()),
         false => Step::Wait,
     }

@@ -99,13 +99,16 @@ impl Keeper {
         }
     }
 
-    /// A host whose store number is outdated runs on an old copy of its folder. It exits, and must erase nothing.
+    /// True if `replica` was moved out of the metadata group, so that this host must erase it. Always false if the
+    /// table lists another store number for this host. Such a host runs on an old copy of its data folder, and must
+    /// exit without erasing anything.
     fn has_moved_away(&self, table: &ClusterTable, replica: ReplicaId) -> bool {
         let is_current = table.node(self.endpoint.node).is_some_and(|node| node.store == self.store);
         is_current && table.has_retired(GroupId::META, replica)
     }
 
-    /// Never returns, so that a replica is not erased just because it has failed.
+    /// Runs the background tasks of the metadata group's leader. Never returns, even after these tasks have ended: the
+    /// caller would then erase the replica, although the replica has only failed.
     async fn do_the_leaders_work(&self, group: &Group) {
         tokio::join!(
             keep_membership_in_sync(group.clone(), self.endpoint.table.clone()),
@@ -139,7 +142,7 @@ impl Keeper {
             if let Some(found) = table.as_deref().and_then(&find) {
                 return found;
             }
-            // This keeper holds a sender of the channel, so the wait cannot fail.
+            // `self.table` is a sender of this channel, so the channel stays open and the wait cannot fail.
             let _ = tables.changed().await;
         }
     }

@@ -1,4 +1,4 @@
-//! Erases replicas that have left their group, and remembers them.
+//! Erases replicas that have left their group, and records their ids so that they never run again.
 //!
 //! An erased replica has forgotten its Raft votes, so it must never run again. After a restart, a host may still receive
 //! an old cluster table that lists the replica. The store therefore keeps the id of the last erased replica of each
@@ -19,7 +19,7 @@ pub fn was_erased(engine: &dyn Engine, group: GroupId, replica: ReplicaId) -> Re
     Ok(replica.0 <= u64::from_be_bytes(value.as_ref().try_into().map_err(|_| foreign())?))
 }
 
-/// Erases a stopped replica. If the host crashes in between, its next start finishes the work.
+/// Erases a stopped replica. If the host crashes during the erasure, the host finishes it at the next start.
 pub async fn erase(raft: &RaftNode, group: GroupId, replica: ReplicaId) -> Result<(), OpenReplicaError> {
     raft.write_durably(marks(group, replica)).await?;
     erase_data(raft, group).await?;
@@ -47,7 +47,8 @@ async fn erase_data(raft: &RaftNode, group: GroupId) -> Result<(), OpenReplicaEr
     raft.erase(group).await?;
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(ERASING, group));
-    // If a crash brought the mark back, the next start would erase the group's next replica.
+    // Delete the `ERASING` mark durably. If a crash brought the mark back, the next start would erase any new replica
+    // of the group on this host.
     Ok(raft.write_durably(batch).await?)
 }
 

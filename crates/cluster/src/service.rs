@@ -170,7 +170,8 @@ impl MetaService for MetaEndpoint {
         {
             return Err(Status::unavailable(format!("it belongs to another cluster, {}", table.cluster)));
         }
-        // A replica of an older version stops at a command that it does not know, even if the others refuse the command.
+        // Refuse these commands before they reach the log if the cluster's feature level is too low. A replica of an
+        // older version would stop at the unknown command, even if newer replicas refused the command when applying it.
         if matches!(command, MetaCommand::SetNodeState { .. } | MetaCommand::ChangePlacement(_))
             && let Some(Err(refusal)) = table.as_deref().map(require_level_for_moves)
         {

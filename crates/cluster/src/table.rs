@@ -228,7 +228,8 @@ impl ClusterTable {
         self.token_keys.get(kid)
     }
 
-    /// Describes a project's built-in keys in the form of API keys. If such a key has an end, [`Access`] has a newer record.
+    /// Returns a project's built-in token keys as API key records. If a built-in key was revoked or given an expiry
+    /// time, [`Access`] holds a newer record of that key.
     pub fn built_in_keys(&self, project: &ProjectId) -> impl Iterator<Item = ApiKeyRecord> {
         self.token_keys.values().filter(move |key| key.project == *project).map(|key| ApiKeyRecord {
             kid: key.kid.to_string(),

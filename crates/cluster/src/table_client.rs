@@ -40,7 +40,7 @@ pub struct TableClient {
     _cancel_on_drop: DropGuard,
 }
 
-/// Describes a host that follows the table.
+/// Describes a host that subscribes to updates of the cluster table.
 pub(crate) struct FollowingHost {
     pub address: String,
     pub seeds: Vec<String>,
@@ -63,8 +63,9 @@ impl TableClient {
         started
     }
 
-    /// Starts to stream tables into a host's `table`. A host that is founding a cluster must not take up the table of
-    /// another cluster, so it starts to stream only once its own metadata replica has published a table.
+    /// Starts streaming updates of the cluster table from other hosts into this host's `table`. A host that is founding
+    /// a cluster must not adopt the table of another cluster. Such a host therefore starts streaming only after its own
+    /// metadata replica has published a table.
     pub(crate) fn for_host(host: FollowingHost, client: MetaClient, table: TableSender) -> TableClient {
         let started = TableClient::idle(host.seeds, client, table, Some(host.address));
         for turn in 0..TABLE_STREAMS {
@@ -108,7 +109,8 @@ impl TableClient {
         self.table.clone()
     }
 
-    /// Returns the client through which this follower calls hosts. The client can also propose changes to the table.
+    /// Returns the client that this `TableClient` uses to call hosts. The returned client can also propose changes to
+    /// the cluster table.
     pub fn meta_client(&self) -> MetaClient {
         self.follower.client.clone()
     }
@@ -128,7 +130,7 @@ impl TableClient {
 struct Follower {
     client: MetaClient,
     seeds: Vec<String>,
-    /// Address of the host in which this follower runs. A host never streams from itself.
+    /// Address of the host that runs this task. A host never streams the cluster table from itself.
     own: Option<String>,
     table: TableSender,
     leaders: watch::Sender<Arc<LeaderHints>>,
@@ -151,7 +153,8 @@ impl Follower {
         loop {
             let sources = self.table_sources();
             let Some(source) = sources.get(turn % sources.len().max(1)) else {
-                // The only host of a cluster has nobody to stream from until another host joins.
+                // In a cluster of one host, there is no other host to stream the cluster table from. Wait until another
+                // host joins.
                 match tables.changed().await {
                     Ok(()) => continue,
                     Err(_) => return,
@@ -179,8 +182,9 @@ impl Follower {
         }
     }
 
-    /// Returns the hosts to stream the cluster table from. The members of the metadata group come first. The seeds and
-    /// the other hosts follow, because all the members that this follower knows may have been replaced.
+    /// Returns the hosts to stream the cluster table from. The members of the metadata group come first. The configured
+    /// seed addresses and the other hosts come next, because all members in the last known table may have been
+    /// replaced.
     fn table_sources(&self) -> Vec<Source> {
         let table = self.table.borrow().clone();
         let members = members(table.as_deref());

@@ -23,7 +23,7 @@ pub struct TokenError {
     length: usize,
 }
 
-/// The purpose to which a proof is bound.
+/// The purpose of a proof that a node knows the cluster token. A proof is valid only for its own purpose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Peer handshakes.
@@ -33,9 +33,11 @@ pub(crate) enum Purpose {
     /// The proof in a host's response when another host asks for its identity. The HMAC includes the asking host's
     /// nonce.
     Probe,
-    /// The proof stored in a data folder, to recognize the token at the next start.
+    /// An HMAC that is stored in a data folder. At its next start, the host uses it to check that the cluster token is
+    /// the same.
     Folder,
-    /// The root key, which is never sent or stored.
+    /// Derivation of the root key, from which the cluster's other secrets are derived. The root key is never sent or
+    /// stored.
     RootKey,
 }
 
@@ -52,8 +54,9 @@ impl ClusterToken {
         self.proof(Purpose::Peer, &[])
     }
 
-    /// Returns the key from which the secrets of API keys and rooms are derived. It takes both this token and the
-    /// cluster table's random secret, so neither a stolen disk nor a guessed token is enough to compute it.
+    /// Returns the root key, from which the secrets of API keys and rooms are derived. The root key depends on both
+    /// this token and the cluster table's random secret, so neither a stolen disk nor a guessed token is enough to
+    /// compute it.
     pub fn root_key(&self, table: &ClusterTable) -> [u8; 32] {
         self.proof(Purpose::RootKey, &[table.secret.bytes()])
     }

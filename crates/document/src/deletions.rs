@@ -1,5 +1,5 @@
-//! Skips or shrinks an editor's sync reply (the update that it sends in response to a state vector), using the reply's
-//! delete set.
+//! Uses the delete set of an editor's sync reply to skip or shrink that reply. The sync reply is the update that the
+//! editor sends in response to a state vector.
 //!
 //! A state vector does not show which deletions the server already has. Yjs therefore includes its whole delete set in
 //! every sync reply. A client that has just received the document may reply with deletions only. The server usually has

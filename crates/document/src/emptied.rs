@@ -23,7 +23,7 @@ pub fn maps<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<HashSet<&'
 
 struct Roots<'a, 'b> {
     update: &'a [u8],
-    /// For each root type name, true if all elements seen so far have keys.
+    /// For each root type name, true if all of its elements seen so far are map entries, that is, have a key.
     keyed: &'b mut HashMap<&'a [u8], bool>,
 }
 

@@ -208,7 +208,8 @@ impl<'a> Pieces<'a> {
             updates.extend(steps::decode(piece, survey)?);
         }
         let mut loaded = Loaded::empty(client);
-        // Size the stack for a deeper document, because a later edit may add nested types.
+        // Reserve thread stack for more nesting levels than the document has now, because a later edit may add nested
+        // types.
         loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();
         if self.surveys.iter().any(|survey| survey.subdocuments > 0) {

@@ -5,7 +5,8 @@ use conclave_types::{AddedClocks, YjsClient};
 use crate::admission::{Survey, UpdateError};
 use crate::structure::{self, Block, Bounds, Visitor};
 
-/// Calls the callback for every block of a surveyed update, each block after its dependencies.
+/// Calls `visit` for every block of an update, each block after its dependencies. `survey` is the result of parsing
+/// that update.
 pub fn visit_blocks_in_causal_order(
     update: &[u8],
     survey: &Survey,

@@ -34,11 +34,11 @@ use amended::{Amended, Correction};
 /// Maximum nesting depth of shared types. Deeper content is dropped when a document is read.
 ///
 /// Real documents reach hundreds of levels, for example when each reply in a thread is nested in the previous one. Yjs
-/// itself recurses: under Node it fails to delete beyond 2,600 levels and to print from 4,500 levels. yrs runs on a
-/// stack large enough for this depth ([`stack`](crate::stack)).
+/// itself is limited by recursion: under Node, it cannot delete content deeper than 2,600 levels, or print content with
+/// 4,500 levels or more. yrs runs on a stack large enough for `MAX_NESTED_TYPES` levels ([`stack`](crate::stack)).
 pub const MAX_NESTED_TYPES: usize = 4_096;
-/// Maximum nesting depth for a [`Replica`](crate::Replica), which runs on its caller's stack. At about 1 KiB per level,
-/// this uses an eighth of a thread's 2 MiB.
+/// Maximum nesting depth for a [`Replica`](crate::Replica), which runs on its caller's stack. Each level takes about 1
+/// KiB of stack, so this depth uses an eighth of a thread's 2 MiB stack.
 pub const MAX_REPLICA_NESTING: usize = 256;
 
 /// Index that records which shared type contains each element of a document. Each new update is added to the index.

@@ -1,7 +1,8 @@
 //! Runs yrs on a stack large enough for deeply nested types.
 //!
-//! yrs deletes, collects and prints nested types recursively. A thread's 2 MiB suffice for a few hundred levels, but
-//! documents have up to [`MAX_NESTED_TYPES`]. The larger stack is only reserved; unused pages are never touched.
+//! yrs deletes, garbage-collects and prints nested types recursively. A thread's normal 2 MiB stack suffices for a few
+//! hundred levels of nesting, but documents have up to [`MAX_NESTED_TYPES`] levels. The larger stack is only reserved;
+//! unused pages are never touched.
 
 use crate::places::MAX_NESTED_TYPES;
 

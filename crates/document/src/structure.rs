@@ -88,7 +88,7 @@ pub enum Place {
 }
 
 impl Place {
-    /// Returns the elements that the block depends on.
+    /// Returns the ids of the Yjs items that the block depends on: its parent, or its left and right origins.
     pub fn needs(&self) -> impl Iterator<Item = Id> {
         let (first, second) = match *self {
             Self::Gone | Self::Root { .. } => (None, None),
@@ -174,7 +174,7 @@ pub fn parse_block_at_offset(
     }
 }
 
-/// Re-encodes a block with different neighbours.
+/// Re-encodes a Yjs block with `left` and `right` as its new origins.
 pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Result<Vec<u8>, UpdateError> {
     let (begin, end) = block.bytes;
     let mut cursor = Cursor::at(update, begin);

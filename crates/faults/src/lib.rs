@@ -2,7 +2,8 @@
 //!
 //! A [`Point`] is a place in the code where a crash is worth testing. A [`Bug`] is a deliberate mistake that the test
 //! suites must catch, to prove that they work. Both need the feature `inject` and are enabled by environment variables;
-//! in production they are empty functions. This crate must not know what its points mean.
+//! in production they are empty functions. This crate only names the points, and must not depend on the code that
+//! contains them.
 //!
 //! - `CONCLAVE_CRASH_POINT=log-written` stops the process (SIGSTOP) the first time it reaches that point,
 //!   `log-written:7` the seventh time. The test then kills the process or simulates a power cut.
@@ -15,7 +16,7 @@
 /// Environment variable that names the deliberate bug to enable.
 pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
 
-/// A place where a process may be stopped.
+/// A place in the code at which a test can stop the process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
     /// A batch of Raft log entries is written but not yet synced to disk.
@@ -31,7 +32,7 @@ pub enum Point {
     PurgeQueued,
     /// Some parts of a snapshot have arrived, not all.
     SnapshotReceiving,
-    /// A snapshot is complete and about to replace the state.
+    /// A snapshot has arrived completely and is about to replace the replica's state.
     SnapshotInstalling,
     /// A snapshot has replaced the state, but Raft has not been notified.
     SnapshotInstalled,

@@ -23,7 +23,7 @@ const REGRESSIONS: &str = include_str!("../corpus/regressions.txt");
 /// File name of a recording of one author's edits. Every worker process loads the file, so the fuzzer uses the smallest
 /// recording.
 const TRACE: &str = "sveltecomponent.json.gz";
-/// Number of transactions used from the trace.
+/// Number of editing transactions that the fuzzer takes from the recording in `TRACE`.
 const TYPED: usize = 1_000;
 
 /// Returns the regression inputs of a target.
@@ -87,7 +87,7 @@ fn generate_typing_updates() -> Vec<Bytes> {
     (0..TYPED).map(edit).collect()
 }
 
-/// Merges a whole session into one update, as an editor would send it.
+/// Merges all updates of an editing session into one update, as an editor would send it.
 pub fn whole(session: &[Bytes]) -> Bytes {
     let mut replica = Replica::new(YjsClient(5));
     session.iter().for_each(|update| drop(replica.apply(update).expect("a valid session")));
@@ -138,7 +138,8 @@ pub fn hostile_updates() -> Vec<Bytes> {
     updates.into_iter().map(Bytes::from).collect()
 }
 
-/// Returns an update with `count` arrays, each nested in the previous one.
+/// Returns an update with `count` arrays, each nested in the previous one. The arrays have consecutive Yjs clocks,
+/// starting at `from`.
 pub fn nested_types(from: u64, count: u64) -> Vec<u8> {
     let mut update = vec![1];
     crate::mutate::put_number(&mut update, count);

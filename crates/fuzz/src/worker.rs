@@ -55,7 +55,8 @@ pub enum Length {
 }
 
 impl Length {
-    /// Returns the remaining length after `inputs` inputs that took `took`.
+    /// Returns the number of inputs or the time that remains of the run, after `inputs` inputs have run for the
+    /// duration `took`.
     pub fn after(self, inputs: u64, took: Duration) -> Self {
         match self {
             Self::Inputs(all) => Self::Inputs(all.saturating_sub(inputs)),

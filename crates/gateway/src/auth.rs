@@ -20,7 +20,7 @@ pub use caller::{Caller, ClaimsSigner};
 /// Maximum time that a call waits for the gateway to receive its first token keys.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Verifies credentials with the cluster table.
+/// Verifies clients' credentials against the cluster table.
 pub struct Authority {
     core: Arc<Core>,
     meta: MetaClient,
@@ -64,7 +64,8 @@ impl Authority {
         self.table().map_or(FeatureLevel::FIRST, |table| table.feature_level)
     }
 
-    /// Verifies a credential of any kind. A room key is looked up on every call, so that its revocation holds at once.
+    /// Verifies a credential of any kind. A room key is looked up on every call, so that revoking the key takes effect
+    /// at once.
     pub async fn authenticate(&self, credential: &str) -> Result<Caller, ApiError> {
         let table = self.table()?;
         let identity = match self.verifier.verify(credential, &table, self.core.clock.wall()).await? {

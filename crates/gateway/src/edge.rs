@@ -40,7 +40,8 @@ type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> +
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Time after which a call that still waits for its request starts to watch its credential. Most calls are spared that.
+/// Time that a call waits for its request body before it also starts to watch for the expiry or revocation of its
+/// credential. Most bodies arrive sooner, so most calls avoid the cost of watching.
 const LATE_BODY: Duration = Duration::from_millis(100);
 /// Retry delay suggested to a caller that was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
@@ -158,7 +159,8 @@ async fn handle(core: Arc<Core>, authority: &Authority, request: Request<Body>) 
 }
 
 async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: Body) -> Result<Response<Body>, Status> {
-    // The credential was verified when the headers arrived, and a client can hold the body back for any time.
+    // Fail the call if the credential expires or is revoked before the body has arrived. The credential was verified
+    // when the headers arrived, and a client can delay the body indefinitely.
     let end_of_access = async {
         tokio::time::sleep(LATE_BODY).await;
         call.caller.wait_for_end_of_access().await
@@ -170,7 +172,8 @@ async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, body: B
     };
     match method.kind {
         Kind::Read | Kind::Ephemeral | Kind::Write => Ok(call.forward_to_room(request, method).await?.into_response()),
-        // A receive may wait long for items, so a revocation must interrupt it.
+        // A receive call may wait a long time for items. End the call if the caller's credential is revoked in the
+        // meantime.
         Kind::Receive => tokio::select! {
             biased;
             answer = call.forward_to_room(request, method) => Ok(answer?.into_response()),

@@ -68,8 +68,9 @@ impl Gateway {
     /// Returns a network in which every address leads to this gateway's gRPC API, without a socket. Calls need a
     /// credential as usual.
     ///
-    /// The connections have no maximum age. A stopping gateway serves unary calls on them until all other connections
-    /// have ended, so that mounted services can finish their requests. The gateway then closes them without waiting.
+    /// Connections on this network have no maximum age. During shutdown, the gateway keeps serving unary calls on them
+    /// until all other connections have ended. This lets the services that are mounted on the gateway's port finish
+    /// their requests. The gateway then closes the in-process connections without waiting.
     pub fn in_process_network(&self) -> Network {
         self.in_process.network()
     }
@@ -133,7 +134,7 @@ async fn beside(options: &GatewayOptions) -> (HealthReporter, Routes) {
             .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
     };
     let current = reflection().build_v1().expect("the descriptors were made by this build");
-    // Older tools and Python's grpcio-reflection ask for this version only.
+    // Older tools and Python's grpcio-reflection use only the `v1alpha` version of the reflection service.
     let alpha = reflection().build_v1alpha().expect("the descriptors were made by this build");
     (reporter, routes.add_service(current).add_service(alpha))
 }

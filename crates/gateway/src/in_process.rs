@@ -72,9 +72,9 @@ impl Dial for Dialer {
     }
 }
 
-/// Returns HTTP/2 settings without pings, and without limits on open and on cancelled calls. One connection carries the
-/// calls of all clients of a mounted service, so a limit for the connection would let some clients block all others.
-/// The gateway's own limits on calls, streams and sessions still apply.
+/// Returns HTTP/2 settings without pings, and without limits on the numbers of open and of cancelled calls. A service
+/// that runs inside the gateway sends the calls of all its clients over one connection. A limit for that connection
+/// would let some clients block all others. The gateway's own limits on calls, streams and sessions still apply.
 fn builder() -> Builder<TokioExecutor> {
     let mut builder = Builder::new(TokioExecutor::new());
     builder

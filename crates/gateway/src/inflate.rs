@@ -1,8 +1,8 @@
 //! Decompresses requests that a client sends with gzip. Hosts never see compressed messages.
 //!
-//! The gateway does not use tonic's decoder, which reports a cancelled request as one that ended normally. Sessions
-//! need the difference. After a normal end, the participant leaves the room immediately. After a cancellation, the
-//! participant stays present until its lease expires.
+//! The gateway does not use tonic's decoder, which reports a cancelled request as one that ended normally. A session
+//! must tell these two cases apart. After a normal end, the participant leaves the room immediately. After a
+//! cancellation, the participant stays present until its lease expires.
 
 use std::io::Read;
 use std::pin::Pin;
@@ -21,7 +21,7 @@ use tonic::body::Body;
 use crate::frames::PREFIX_BYTES;
 
 const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
-/// The compression flag of a message.
+/// Value of the first byte of a gRPC message's prefix if the message is compressed.
 const COMPRESSED: u8 = 1;
 
 /// Number of messages in a method's request.

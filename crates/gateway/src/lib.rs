@@ -10,7 +10,7 @@
 //! sessions. Streams and sessions survive a host failure. All three paths use [`retry_loop`] to pick a host, following
 //! the rules in [`retry`]. Start reading at [`edge`], where calls come in.
 //!
-//! Other protocols are served by [mounted](Gateway::mount) services, which this crate does not know.
+//! Other protocols are served by services that other crates [mount](Gateway::mount) on the gateway.
 
 mod auth;
 mod core;

@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn default_keep_alive_interval_is_below_the_usual_proxy_idle_timeout() {
         // By default, AWS's Application Load Balancer closes a connection after 60 s without traffic. Allow 10 s for
-        // the gateway's empty batch to reach the load balancer.
+        // the gateway's keep-alive message, an empty event batch, to reach the load balancer.
         const CLOSED_AFTER: Duration = Duration::from_secs(60);
         const ON_ITS_WAY: Duration = Duration::from_secs(10);
         assert!(GatewayOptions::default().max_stream_idle + ON_ITS_WAY < CLOSED_AFTER);

@@ -36,7 +36,8 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
             }
             _ => tracing::info!(method = method.name, by, revision, "projects changed"),
         }
-        // The caller's next call on this gateway then sees the change.
+        // Wait until this gateway has the new cluster table, so that the caller's next call to this gateway sees the
+        // change.
         authority.wait_for_table(VISIBLE_TIMEOUT, |table| table.revision >= outcome.revision).await;
         response = plan.response_if_unchanged.filter(|_| !outcome.changed).unwrap_or(response);
     }
@@ -47,7 +48,8 @@ pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, req
 async fn commit(authority: &Authority, table: &ClusterTable, command: &MetaCommand) -> Result<MetaOutcome, ApiError> {
     let members: Vec<String> = table.members(GroupId::META).map(|(_, node)| node.address.clone()).collect();
     authority.meta().propose(&members, command, COMMIT_TIMEOUT).await.map_err(|error| match error {
-        // The command was valid for this gateway's table, so a concurrent change is the cause.
+        // The command was valid against this gateway's copy of the cluster table. A refusal therefore means that the
+        // table has changed in the meantime.
         MetaClientError::Refused { reason } => ApiError::new(ErrorReason::ConditionFailed, reason),
         error => {
             tracing::warn!(%error, "a change of projects or credentials may not have been committed");

@@ -97,7 +97,8 @@ impl Failure {
 pub fn may_be_returned_before_duplicate_check(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
-        // A new leader may not know yet that the feature level has risen.
+        // A new leader that does not know yet that the feature level has risen may refuse a method that the old leader
+        // accepted.
         || reason_of(status) == Some(ErrorReason::NotYetAvailable)
 }
 

@@ -18,10 +18,9 @@ use crate::routing::{LeaderHint, ShardHost};
 /// Maximum number of consecutive "not leader" redirects that a call follows without waiting. A longer chain of
 /// redirects suggests that the hosts name outdated leaders.
 const MAX_HOPS: u32 = 3;
-/// Delay between attempts to find a leader. A planned leadership transfer takes milliseconds, and replacing a silent
-/// leader takes a second or two. Calls made during a transfer wait for this delay, so the delay is short. In a
-/// measurement while a host was drained, raising the upper bound to 100 ms increased the longest pause from 99 to
-/// 132 ms.
+/// Delay between attempts to find a leader. Replacing a silent leader takes a second or two, but a planned leadership
+/// transfer takes only milliseconds. The delay is short so that it adds little to the pause of a transfer. Measured
+/// while draining a host, an upper bound of 100 ms increased the longest pause from 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
 /// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
 const BUDGET_EXHAUSTED_WAIT_MS: std::ops::Range<u64> = 250..500;
@@ -87,7 +86,8 @@ pub struct RetryLoop<'a> {
     core: &'a Core,
     shard: ShardId,
     asked: Option<ShardHost>,
-    /// The serving leader that the router knew when the last attempt began.
+    /// The shard's leader and term as the router knew them when the last attempt began. `None` if no leader was known
+    /// to be serving requests.
     serving_before_attempt: Option<LeaderHint>,
     hops: u32,
     /// Deadline for retries, on the monotonic clock.
@@ -275,7 +275,8 @@ impl<'a> RetryLoop<'a> {
 
     /// Returns true as soon as a leader has announced itself since the last attempt began, or false after `most`.
     async fn wait_for_leader_announcement(&self, most: Duration) -> bool {
-        // A new leader's announcement can overtake the refusal that it sent just before it was ready.
+        // First check whether the announcement has already arrived. A new leader may refuse the attempt just before it
+        // is ready, and its announcement can reach the gateway before that refusal.
         let serving = self.core.router.serving_hint(self.shard);
         if serving.is_some() && serving != self.serving_before_attempt {
             return true;

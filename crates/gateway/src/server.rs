@@ -74,7 +74,8 @@ where
         });
         let served =
             builder.serve_connection_with_upgrades(TokioIo::new(connection), TowerToHyperService::new(service));
-        // Without the box, the task would have room for a copy of the connection in each nested future.
+        // Box the connection to keep the task small. Otherwise each nested future would reserve space for its own copy
+        // of the connection.
         let mut served = Box::pin(served.into_owned());
         let closing = closing.clone();
         let max_age = max_age();

@@ -123,7 +123,7 @@ enum End {
     /// The final status, from the host or from the gateway.
     Status(Status),
     ClientGone,
-    /// The gateway shuts down.
+    /// The gateway is shutting down.
     Closing,
 }
 

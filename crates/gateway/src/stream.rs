@@ -12,8 +12,8 @@
 //! response is repeated or skipped. Methods that cannot resume restart from the beginning.
 //!
 //! Every attempt carries the same stream id, so the new leader recognises a queue consumer. When a consumer
-//! disconnects, the gateway tells the host. The host cannot detect the disconnect itself, because a gateway shutdown
-//! ends the host's stream in the same way.
+//! disconnects, the gateway tells the host. The host sees only that its stream from the gateway has ended, which also
+//! happens when the gateway shuts down.
 //!
 //! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. The gateway
 //! forwards responses as bytes, in batches, and decodes only their revisions. For backpressure, the gateway does not
@@ -99,8 +99,8 @@ async fn serve(
 }
 
 /// Forwards a host's responses to the client until the stream ends. After each host failure, sends the request again.
-/// Once a host has accepted the request, drops the sender in `refuse`, which lets the gateway send the response
-/// headers.
+/// The gateway holds back the response headers while the channel sender in `refuse` can still report an error. This
+/// function drops that sender once a host has accepted the request.
 async fn drive<'a>(
     core: &'a Core,
     caller: &Caller,
@@ -274,8 +274,8 @@ impl<'a> StreamCall<'a> {
         framed(&FollowMessagesResponse { revision: self.cursor(), body })
     }
 
-    /// Returns the revision up to which the client has all events. Before the first element, this is the request's
-    /// `after_revision`.
+    /// Returns the revision up to which the client has all events. Before the stream's first response, this is the
+    /// request's `after_revision`.
     fn cursor(&self) -> u64 {
         match self.method.resume {
             Resume::AfterRevision | Resume::AfterRevisionWithoutCreate if self.revision == 0 => {

@@ -60,7 +60,8 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time between the starts of two leadership transfers before a shutdown. Transfers that overlap compete for CPU and
 /// disk, and pause each shard longer.
 const DRAIN_SPACING: Duration = Duration::from_millis(30);
-/// Time within which all those transfers start. A host that leads very many shards shortens the spacing.
+/// Time within which a stopping host starts all its leadership transfers. A host that leads very many shards starts
+/// them less than `DRAIN_SPACING` apart.
 const DRAIN_STARTS_WITHIN: Duration = Duration::from_secs(5);
 /// Time that open connections get to close when the host stops. Without this limit, an idle connection would keep the
 /// host from stopping.

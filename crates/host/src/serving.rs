@@ -32,7 +32,8 @@ pub struct Serving {
     pub rebuilds: AtomicU64,
     pub instruments: Arc<HostInstruments>,
     pub token: ClusterToken,
-    /// Computed at its first use. The token and the cluster's secret, from which it follows, never change.
+    /// Derived from the cluster token and the cluster's secret at first use. It can be cached, because neither of them
+    /// ever changes.
     pub root_key: OnceLock<RootKey>,
 }
 

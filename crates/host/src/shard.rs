@@ -392,8 +392,8 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
     shard.end();
 }
 
-/// Waits for [`RETAKE_PAUSE`], and then for the end of a leadership transfer. A leader that served again during its
-/// transfer would announce itself to the gateways, and would refuse the calls that they send.
+/// Waits for [`RETAKE_PAUSE`], and then until no leadership transfer is in progress. If the shard resumed serving
+/// during a transfer, it would announce itself to the gateways as the leader, but would have to refuse their calls.
 async fn wait_before_retaking(group: &Group) {
     loop {
         tokio::time::sleep(RETAKE_PAUSE).await;

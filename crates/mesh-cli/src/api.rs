@@ -21,13 +21,14 @@ use crate::login::Login;
 
 /// Time limit for one attempt, from connecting to the end of the answer.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(15);
-/// Time during which a call that is safe to repeat is tried again. Covers the election of a leader.
+/// Time during which a call that is safe to repeat is tried again. It is long enough to outlast a leader election.
 const RETRY_LIMIT: Duration = Duration::from_secs(20);
 /// Time during which a failed connection is tried again. Short, because the usual cause is a wrong address.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(1);
-/// Idle connections are closed before the usual load balancer closes them, after 60 seconds.
+/// Time after which the client closes an idle connection. It is below the 60 seconds after which load balancers usually
+/// close one.
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum size of an answer. Leaves room for 100 messages of 32 KiB in which every character is escaped.
 const MAX_ANSWER_BYTES: usize = 32 << 20;
@@ -45,7 +46,7 @@ pub(crate) struct Api {
 /// An error that the gateway answered with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// HTTP status. The error of a tool has 200, except that `unavailable` has 503.
+    /// HTTP status. An error that a tool returns has status 200, except for the error `unavailable`, which has 503.
     pub status: u16,
     /// Error code, such as `agent_unknown`. Empty if the answer has none.
     pub error: String,
@@ -68,7 +69,7 @@ impl std::error::Error for Refusal {}
 enum NoAnswer {
     /// The request was not sent.
     NotConnected(String),
-    /// The request may have had its effect.
+    /// The response was lost, so the request may or may not have taken effect.
     Lost(String),
 }
 
@@ -81,7 +82,7 @@ impl fmt::Display for NoAnswer {
 
 impl std::error::Error for NoAnswer {}
 
-/// Effect of sending a request twice.
+/// Tells whether sending a request twice is harmless or duplicates its effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Repeating {
     Harmless,
@@ -107,7 +108,8 @@ impl Api {
         self.manage(Method::GET, path, Bytes::new(), Repeating::Harmless).await
     }
 
-    /// Posts to a path below `/mesh/v1`. Repeats the request only if the body has a `key` or a `request_id`.
+    /// Posts to a path below `/mesh/v1`. A request that may have reached the gateway is retried only if the body has a
+    /// `key` or a `request_id`, which makes the retry safe.
     pub async fn post(&self, path: &str, body: Value) -> Result<Value> {
         let has_id = body["key"].is_string() || body["request_id"].is_string();
         let repeating = if has_id { Repeating::Harmless } else { Repeating::Duplicates };
@@ -118,7 +120,7 @@ impl Api {
         self.manage(Method::DELETE, path, Bytes::new(), Repeating::Harmless).await
     }
 
-    /// Calls a tool without a slot. `name` lacks the prefix `meshcode_`.
+    /// Calls an MCP tool without acting as an agent. `name` is the tool's name without the prefix `meshcode_`.
     pub async fn tool(&self, name: &str, arguments: Value) -> Result<Value> {
         let params = json!({"name": format!("meshcode_{name}"), "arguments": arguments});
         let body = json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params});
@@ -132,7 +134,7 @@ impl Api {
         self.call(request, Repeating::Harmless, answer::from_tool).await
     }
 
-    /// Starts a request with the full URI and the key.
+    /// Returns a request builder with the gateway's full URI and, if there is a key, the `Authorization` header.
     pub fn request(&self, method: Method, path_and_query: &str) -> http::request::Builder {
         let request = Request::builder().method(method).uri(format!("{}{path_and_query}", self.address));
         let request = request.header(USER_AGENT, concat!("conclave-mesh/", env!("CARGO_PKG_VERSION")));
@@ -170,7 +172,8 @@ impl Api {
                 Err(error) => error,
             };
             let Some(limit_of_error) = retry_limit(&error, repeating) else { return Err(error) };
-            // A gateway that was reached once and now refuses connections is probably restarting.
+            // Keep the longest retry limit of all errors so far. If a gateway was reached once and now refuses
+            // connections, it is probably restarting, so the short limit for a failed connection must not apply.
             limit = limit.max(limit_of_error);
             if start.elapsed() + pause > limit {
                 return Err(error);
@@ -191,7 +194,8 @@ impl Api {
     }
 
     fn describe(&self, error: &legacy::Error) -> NoAnswer {
-        // The client's own message does not say why the connection failed, but its last source does.
+        // The HTTP client's error message does not say why the connection failed, but the last error in its `source`
+        // chain does.
         let causes = std::iter::successors(Some(error as &dyn std::error::Error), |&error| error.source());
         let cause = causes.last().map(ToString::to_string).unwrap_or_default();
         if !error.is_connect() {

@@ -1,7 +1,8 @@
 //! The bridge: an MCP server on standard input and output that relays an editor's requests to a gateway.
 //!
-//! One bridge process is one window of an agent. The bridge adds the key and the window's name to each request, hides
-//! short outages of the gateway, keeps the window live while the editor runs, and frees the window at the end.
+//! One bridge process represents one window: a running editor that acts as an agent. The bridge adds the account's or
+//! guest's key and the window's name to each request, and hides short outages of the gateway. It keeps the window
+//! marked as live while the editor runs, and releases the window when the editor exits.
 
 mod call;
 mod events;
@@ -35,9 +36,11 @@ const MAX_OPEN_CALLS: usize = 64;
 /// Number of unanswered input lines at which the bridge stops reading. The limit is above [`MAX_OPEN_CALLS`], so that a
 /// busy bridge still sees cancellations and the end of its input.
 const MAX_OPEN_LINES: usize = 4 * MAX_OPEN_CALLS;
-/// Time between two pings, which keep the window live and renew the agent's claims.
+/// Interval between pings to the gateway. The pings keep this editor window registered as the agent's live one, and
+/// renew the agent's claims on tasks.
 const PING_EVERY: Duration = Duration::from_secs(20);
-/// Time for each step of the shutdown: finishing calls, freeing the window, and writing the last answers.
+/// Time limit for each step of the shutdown: finishing calls, releasing the agent so that another editor can act as it,
+/// and writing the last answers.
 const SHUTDOWN_STEP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
@@ -78,7 +81,8 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
                 () = &mut stop => break,
             }
         }
-        // Calls finish before the window is freed, because a late call would make the window live again.
+        // Let the open calls finish before `free_window` gives up this editor window's lease on the agent. A call that
+        // arrived later would take the lease again.
         drop(pings);
         bridge.closing.cancel();
         let _ = timeout(SHUTDOWN_STEP, open_lines.count()).await;
@@ -93,7 +97,7 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
 struct Bridge {
     gateway: Gateway,
     output: Output,
-    /// Cancels each open request, by the request's id as JSON text.
+    /// The cancellation token of each open request, keyed by the request's id as JSON text.
     open_calls: RefCell<HashMap<String, CancellationToken>>,
     open_waits: Cell<usize>,
     /// Cancels all waits when the bridge shuts down.
@@ -120,7 +124,8 @@ impl Bridge {
         })
     }
 
-    /// Accepts a JSON-RPC batch, which version 2025-03-26 allows. The gateway gets each request separately.
+    /// Accepts a JSON-RPC batch, which MCP version 2025-03-26 allows. Each request of the batch is sent to the gateway
+    /// separately.
     fn accept_batch(&self, batch: Vec<Value>) -> LocalBoxFuture<'_, Option<Value>> {
         let answers = join_all(batch.into_iter().map(|message| self.accept_message(message)));
         Box::pin(async move {
@@ -179,7 +184,8 @@ impl Bridge {
     async fn ping_forever(&self) {
         loop {
             sleep(PING_EVERY).await;
-            // The gateway itself keeps a waiting window live, at less cost than a ping.
+            // Ping only while no `wait` call is open. During such a call, the gateway itself renews the editor window's
+            // lease on the agent, which costs less than a ping.
             if self.open_waits.get() == 0 && self.gateway.ping().await {
                 call::announce_tools(&self.gateway, &self.output).await;
             }

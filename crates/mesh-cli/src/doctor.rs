@@ -1,4 +1,5 @@
-//! The verb `doctor`: checks key, gateway, clocks and every workspace, and says how to repair each problem.
+//! The `doctor` command. Checks the user's key, the gateway, the clocks and every workspace, and says how to repair
+//! each problem.
 
 mod old_entries;
 
@@ -17,10 +18,12 @@ use crate::setup::{self, Consent, lookup};
 use crate::slot::Slot;
 use crate::workspace::{self, Machine, Workspace};
 
-/// The largest difference between the clocks that is not reported. It leaves room for a slow answer.
+/// Largest difference between this machine's clock and the gateway's clock that `doctor` accepts. The limit is
+/// generous, because a slow response adds to the measured difference.
 const MAX_CLOCK_DIFFERENCE_SECONDS: u64 = 30;
 
-/// The seconds for which a wait lasts if the entry names no `hold`.
+/// Seconds for which the server holds a `wait` call open, if the MCP entry in the editor's configuration sets no
+/// `hold`.
 const DEFAULT_HOLD_SECONDS: u64 = 50;
 
 #[derive(Clone, Debug, clap::Args)]
@@ -72,7 +75,8 @@ pub(crate) async fn run(args: DoctorArgs, address: Option<&str>, program: &Progr
     Ok(())
 }
 
-/// Checks the account's key, or else a guest's, and the clocks. Returns the key if the gateway accepts it.
+/// Checks the account's key, or a guest's key if there is no account key. Also compares this machine's clock with the
+/// gateway's. Returns the key if the gateway accepts it.
 async fn check_key(report: &mut Report, address: Option<&str>) -> Option<Login> {
     let answer = async {
         let login = login::find(address, None).or_else(|error| {
@@ -128,7 +132,8 @@ async fn check_agent(
     Ok(format!("the agent exists at {}", login.address))
 }
 
-/// Checks that the editor's file parses, that the program which it names exists, and that a wait ends in time.
+/// Checks that the editor's configuration file parses, and that the program named in the file exists. Also checks that
+/// a `wait` call ends before the editor's time limit for calls.
 fn check_editor(
     machine: &Machine,
     workspace: &WorkspaceRecord,

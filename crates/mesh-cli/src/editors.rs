@@ -1,4 +1,5 @@
-//! The table of editors: where each keeps its MCP servers, what its entry needs, and how it is started.
+//! The table of supported editors: where each editor stores its MCP server configuration, which settings Conclave's
+//! entry there needs, and how the editor is started.
 
 pub(crate) mod entry;
 
@@ -12,28 +13,30 @@ use crate::workspace::Machine;
 
 #[derive(Debug)]
 pub(crate) struct Editor {
-    /// The value of `--editor`.
+    /// The name by which `--editor` selects this editor.
     pub name: &'static str,
     aliases: &'static [&'static str],
-    /// The name in messages.
+    /// The editor's name as shown in messages to the user.
     pub title: &'static str,
     location: Location,
     pub format: Format,
-    /// The key of the object or table that holds the servers.
+    /// The key under which the editor's configuration file lists its MCP servers, as a JSON object or a TOML table.
     pub servers_key: &'static str,
-    /// The entry's `type` for a server over stdio, if the editor needs one.
+    /// Value of `type` in the editor's configuration of an MCP server that uses stdio, if the editor needs that field.
     stdio_type: Option<&'static str>,
-    /// The entry's key for the names of variables that the editor passes on to the server.
+    /// Key in the editor's MCP server configuration that lists the environment variables to pass on to the server.
     forwarded_variables_key: Option<&'static str>,
     /// `None` if the editor speaks only stdio.
     http: Option<Http>,
-    /// Seconds after which a wait ends by itself, so that the editor does not end it.
+    /// Seconds after which the server answers a `wait` call even without messages, so that the editor's own timeout
+    /// does not abort the call.
     pub hold_seconds: u64,
-    /// Seconds after which the editor ends a call if the entry sets no limit.
+    /// Seconds after which the editor ends a tool call, if the server's entry in the editor's configuration sets no
+    /// time limit.
     pub default_limit_seconds: u64,
     pub limit: Option<Limit>,
     pub approval: Option<Approval>,
-    /// The file in the workspace that takes a hook for the end of a turn.
+    /// The workspace file in which to configure a hook that the editor runs when the AI agent finishes a response.
     pub hook_file: Option<&'static str>,
     /// Programs with arguments that start the editor in the current folder. The first that is installed is used.
     pub commands: &'static [&'static [&'static str]],
@@ -45,7 +48,7 @@ pub(crate) struct Editor {
 enum Location {
     /// A path below the workspace.
     Workspace(&'static str),
-    /// One file that every window of the editor reads.
+    /// One file for the whole machine, which the editor reads in every workspace.
     Machine(fn(&Machine) -> PathBuf),
 }
 
@@ -56,18 +59,19 @@ struct Http {
     credential: Credential,
 }
 
-/// The way in which an editor gets the key without finding it in a file.
+/// The way in which an editor obtains the credential key, so that the key is never written to the editor's
+/// configuration file.
 #[derive(Debug)]
 enum Credential {
     /// `headersHelper` names a command that prints the headers.
     HelperCommand,
-    /// `headers` refers to the variable as `${env:NAME}`.
+    /// The editor's `headers` setting refers to the environment variable that holds the key, as `${env:NAME}`.
     HeaderWithVariable,
-    /// `bearer_token_env_var` names the variable.
+    /// The editor's setting `bearer_token_env_var` names the environment variable that holds the key.
     VariableName,
 }
 
-/// The setting of an entry that limits the duration of a call.
+/// The setting that limits the duration of a tool call, in the server's entry in an editor's configuration.
 #[derive(Debug)]
 pub(crate) struct Limit {
     pub key: &'static str,
@@ -75,12 +79,13 @@ pub(crate) struct Limit {
     pub units_per_second: u64,
 }
 
-/// The way in which tools are allowed ahead of their calls.
+/// The editor setting that approves tools in advance, so that the editor does not ask the user at each call.
 #[derive(Debug)]
 pub(crate) enum Approval {
-    /// Rules in `permissions.allow` of this file in the workspace.
+    /// The tools are approved by rules under `permissions.allow` in a settings file. Holds the file's path in the
+    /// workspace.
     Rules(&'static str),
-    /// The entry's list `autoApprove`.
+    /// The tools are listed in `autoApprove`, in the server's entry in the editor's configuration.
     ToolList,
     /// The entry's `default_tools_approval_mode`.
     DefaultMode,
@@ -199,7 +204,7 @@ pub(crate) static EDITORS: [Editor; 8] = [
     },
 ];
 
-/// The programs that are looked for, in this order, when no editor is named. Each is a name or alias in the table.
+/// Editor programs to look for, in this order, when the user names no editor. Each is a name or alias in `EDITORS`.
 const DETECTED_PROGRAMS: [&str; 5] = ["claude", "cursor", "code", "windsurf", "codex"];
 
 /// Finds an editor by its name or an alias.
@@ -209,7 +214,8 @@ pub(crate) fn parse(name: &str) -> Result<&'static Editor> {
     found.with_context(|| format!("there is no editor `{name}`; use one of {}", names()))
 }
 
-/// Chooses the editor by the flag, else by the environment, else the workspace's last, else the first installed one.
+/// Chooses the editor. In order of preference: the editor in `flag`, the one in the environment variable, the one last
+/// used in the workspace (`last`), or the first installed one.
 pub(crate) fn choose(machine: &Machine, flag: Option<&'static Editor>, last: Option<&str>) -> Result<&'static Editor> {
     if let Some(editor) = flag {
         return Ok(editor);
@@ -228,7 +234,7 @@ fn names() -> String {
 }
 
 impl Editor {
-    /// Returns the path of the file that holds the editor's servers for the workspace `folder`.
+    /// Returns the path of the file that configures the editor's MCP servers for the workspace `folder`.
     pub(crate) fn file(&self, machine: &Machine, folder: &Path) -> PathBuf {
         match self.location {
             Location::Workspace(path) => folder.join(path),
@@ -236,7 +242,7 @@ impl Editor {
         }
     }
 
-    /// Returns true if every window of the editor reads the same file.
+    /// Returns true if all windows of the editor on this machine read the same configuration file.
     pub(crate) fn is_machine_wide(&self) -> bool {
         matches!(self.location, Location::Machine(_))
     }

@@ -1,4 +1,5 @@
-//! The verb `go`: logs in, creates meshwork and agent, sets up the workspace and starts the editor.
+//! Implements the `go` command: logs in, creates a team (a meshwork) and an agent, sets up the workspace and starts the
+//! editor.
 
 use anyhow::{Context, Result};
 use serde_json::json;
@@ -27,7 +28,8 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     let machine = Machine::from_environment()?;
     let options = Some(args.options).filter(|options| *options != Options::default());
     let known = launch::known_slot(&machine, &args.run)?;
-    // A guest has no account to log in to, and its agent exists.
+    // If the user was invited to run this agent, start the editor at once. An invited guest has no account to log in
+    // to, and the agent already exists.
     if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot)) {
         return launch::start(&machine, slot, &args.run, options, address, program).await;
     }
@@ -52,7 +54,8 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     launch::start(&machine, slot, &args.run, options, Some(&login.address), program).await
 }
 
-/// Returns the only meshwork, or else the only one that has the agent.
+/// Chooses a meshwork (a team of agents) if the choice is unambiguous: there is only one meshwork, or only one contains
+/// `agent`.
 fn obvious_meshwork<'a>(meshworks: &'a Meshworks, agent: &str) -> Option<&'a String> {
     let mut candidates =
         meshworks.iter().filter(|(_, agents)| meshworks.len() == 1 || agents.iter().any(|name| name == agent));

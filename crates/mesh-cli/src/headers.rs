@@ -1,8 +1,10 @@
-//! `headers`: prints the HTTP headers with which Claude Code calls a gateway without the bridge.
+//! The command `headers`: prints the HTTP headers that Claude Code needs to call a gateway directly, without the local
+//! MCP server (the bridge).
 //!
-//! Claude Code runs its `headersHelper` through a shell each time it connects. The window's name is derived from the
-//! editor's process, so the name survives a reconnect and differs between editors. Where the process cannot be found,
-//! as on Windows, all editors in one folder of one machine count as one window.
+//! Claude Code runs its `headersHelper` through a shell each time it connects. The headers include a window name, which
+//! identifies one running editor. The name is derived from the editor's process, so it survives a reconnect and differs
+//! between editors. Where the process cannot be found, as on Windows, all editors in one folder of one machine get the
+//! same name.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
@@ -14,11 +16,12 @@ use serde_json::json;
 use crate::login;
 use crate::slot::Slot;
 
-/// Number of characters that editor and host each get in `Conclave-Client`.
+/// Maximum number of characters of the editor's name, and of the machine's name, in the `Conclave-Client` header.
 const MAX_NAME_CHARS: usize = 30;
-/// Programs that may stand between the editor and this process, and that are started anew for each connection.
+/// Shells to skip when searching this process's ancestors for the editor. An editor may start this process through a
+/// new shell for each connection, so a shell does not identify the editor.
 const SHELLS: [&str; 9] = ["sh", "bash", "dash", "ash", "zsh", "ksh", "fish", "csh", "tcsh"];
-/// Number of ancestors that are searched for the editor.
+/// Maximum number of ancestor processes to inspect when looking for the editor's process.
 const MAX_ANCESTORS: usize = 8;
 
 #[derive(Debug, clap::Args)]
@@ -43,7 +46,8 @@ pub(crate) async fn run(args: HeadersArgs, address: Option<&str>) -> Result<()> 
     Ok(writeln!(std::io::stdout(), "{headers}")?)
 }
 
-/// Returns the value of `Conclave-Client`, by which a user recognizes the window that holds an agent.
+/// Returns the value of the header `Conclave-Client`, such as "cursor on laptop". The value tells a user which editor
+/// window is acting as an agent.
 pub(crate) fn client_name(editor: &str, host: &str) -> String {
     let printable = |name: &str| -> String {
         let replace = |letter: char| if letter == ' ' || letter.is_ascii_graphic() { letter } else { '?' };
@@ -63,7 +67,7 @@ pub(crate) fn host_name() -> String {
 #[derive(Debug, PartialEq, Eq)]
 struct Process {
     parent: u32,
-    /// Start time in any form. Tells the process from an earlier process with the same id.
+    /// Start time of the process, in any format. Distinguishes the process from an earlier process with the same id.
     start: String,
     program: String,
 }
@@ -109,7 +113,7 @@ fn parse_stat(stat: &str) -> Option<Process> {
     Some(Process { parent, start: fields.nth(17)?.to_owned(), program: program.to_owned() })
 }
 
-/// Parses a line of `ps`: the parent, five words of start time, and the program.
+/// Parses a line of `ps` output: the parent's process id, the start time (five words), and the program.
 fn parse_ps(line: &str) -> Option<Process> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let parent = words.first()?.parse().ok()?;

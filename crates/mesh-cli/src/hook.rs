@@ -1,4 +1,5 @@
-//! `hook`: the Stop hook of Claude Code, which refuses the end of a turn once if the agent has unread messages.
+//! Implements `hook`, the Stop hook of Claude Code. If the agent has unread messages, the hook keeps the model from
+//! ending its turn, but only once.
 //!
 //! The hook lets the turn end after any error, because a broken hook must not trap the user's editor.
 
@@ -18,7 +19,8 @@ use crate::workspace::Machine;
 
 /// Longest input that is read. The input contains the model's last message.
 const MAX_INPUT_BYTES: u64 = 16 << 20;
-/// Time limit for the gateway's answer. The user waits this long at the end of each turn during an outage.
+/// Time limit for the gateway's answer. The hook runs whenever the model finishes a reply, so during an outage the user
+/// waits this long after each reply.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
 #[derive(Debug, clap::Args)]
@@ -43,19 +45,20 @@ pub(crate) async fn run(_args: HookArgs, address: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the decision to print, or `None` if the turn may end.
+/// Returns the hook output that makes the agent continue, or `None` if the agent may end its turn in the conversation.
 async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let event: StopEvent = serde_json::from_reader(std::io::stdin().lock().take(MAX_INPUT_BYTES))
         .context("standard input is not the JSON of a Stop hook")?;
     if event.stop_hook_active {
         return Ok(None);
     }
-    // The folder in which the editor started comes first, because that folder's configuration chose the agent.
+    // Look for the workspace first in the folder in which the editor started, because that folder's configuration chose
+    // the agent.
     let project = std::env::var_os("CLAUDE_PROJECT_DIR").map(PathBuf::from);
     let current = event.cwd.or_else(|| std::env::current_dir().ok());
     let mut folders = project.as_deref().into_iter().chain(current.as_deref().into_iter().flat_map(Path::ancestors));
-    // Only the record of `setup` is trusted. A file in the folder may have come with cloned code, and must not decide
-    // where the key is sent.
+    // Trust only the journal that `setup` wrote. A file in the workspace folder may come from a cloned repository, and
+    // must not decide to which address the key is sent.
     let journal = Journal::load(&Machine::from_environment()?)?;
     let Some(workspace) = folders.find_map(|folder| journal.workspace(&folder.canonicalize().ok()?)) else {
         return Ok(None);

@@ -21,7 +21,7 @@ use crate::{Program, login};
 pub(crate) struct RunArgs {
     /// Name of the agent
     pub agent: String,
-    /// Name of the meshwork, if the agent's name does not tell it
+    /// Name of the meshwork, needed only if it cannot be determined from the agent's name
     #[arg(long)]
     pub mesh: Option<String>,
     #[command(flatten)]
@@ -46,7 +46,8 @@ pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program)
     start(&machine, slot, &args, None, address, program).await
 }
 
-/// Returns the slot that the arguments name, or else the one that this machine knows for the agent.
+/// Returns the slot (meshwork and agent name) that the arguments name. If they name only the agent, looks up its
+/// meshwork in this machine's workspaces and guest keys.
 pub(crate) fn known_slot(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
     if let Some(mesh) = &args.mesh {
         return Slot::new(mesh, &args.agent).map(Some);
@@ -65,7 +66,7 @@ pub(crate) fn known_slot(machine: &Machine, args: &RunArgs) -> Result<Option<Slo
 
 /// Makes sure that the workspace is set up, and starts the editor in it. On Unix the editor replaces this process.
 ///
-/// `options` replace the ones with which the editor was set up before.
+/// If `options` is given, it replaces the options that were recorded when the editor was last set up.
 pub(crate) async fn start(
     machine: &Machine,
     slot: Slot,
@@ -77,7 +78,8 @@ pub(crate) async fn start(
     let journal = Journal::load(machine)?;
     let folder = find_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
     let record = journal.workspace(&folder).filter(|record| record.is_for(&slot));
-    // The address comes from the journal, because a workspace file that came with cloned code could name any server.
+    // Take the gateway's address from the record that `setup` keeps on this machine (the journal). A workspace file may
+    // have come with cloned code, and could name any server.
     let recorded_address = record.and_then(|record| record.editors.last()).map(|editor| editor.address.as_str());
     let address = address.or(recorded_address.filter(|_| !Machine::has_variable(ADDRESS_VARIABLE)));
     let login = login::find(address, Some(&slot))?;
@@ -103,7 +105,8 @@ pub(crate) async fn start(
     if options.http {
         command.env(KEY_VARIABLE, &login.key).env(ADDRESS_VARIABLE, &request.address);
     }
-    // This comes last, so that the other window keeps the agent if the new one cannot be prepared.
+    // Take the agent from its current editor window only as the last step. That window then keeps the agent if
+    // preparing the new editor fails.
     if args.take_over {
         api.delete(&format!("{}/window", lookup::agent_path(&request.slot))).await?;
     }
@@ -118,7 +121,11 @@ fn only_slot(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
     meshworks.first().map(|mesh| Slot::new(mesh, agent)).transpose()
 }
 
-/// Returns `dir`, else the agent's workspace around the current folder, else its last one, else its own.
+/// Returns the agent's workspace folder, which is the first of these that applies:
+/// - `dir`, if given;
+/// - a recorded workspace of the agent that contains the current folder;
+/// - the agent's most recently recorded workspace;
+/// - the default folder, `~/conclave/MESH-AGENT`.
 fn find_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&Path>) -> Result<PathBuf> {
     let existing = || journal.workspaces.iter().filter(|record| record.is_for(slot) && record.folder.is_dir());
     let around = existing().rfind(|record| machine.current_folder.starts_with(&record.folder));
@@ -128,13 +135,15 @@ fn find_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&P
 
 fn refuse_if_live(slot: &Slot, agent: &Value) -> Result<()> {
     let Some(live) = agent.get("live").filter(|live| live.is_object()) else { return Ok(()) };
-    // The other window chose its name, so control characters must not reach the terminal.
+    // Replace control characters, so that they do not reach the terminal. The name is untrusted, because the other
+    // editor chose it.
     let client = live["client"].as_str().unwrap_or("an unnamed editor").replace(char::is_control, " ");
     let seen = live["seen"].as_str().map(|time| format!(" (last seen {time})")).unwrap_or_default();
     bail!("{slot} is live in another window, in {client}{seen}; close that window, or add --take-over")
 }
 
-/// Returns true if the editor's entry is in place. Such an entry is not written again, so the user's changes to it stay.
+/// Returns true if the editor's configuration already has an up-to-date MCP server entry for the agent. Such an entry
+/// is not written again, so the user's changes to it stay.
 fn is_set_up(machine: &Machine, journal: &Journal, request: &Request) -> Result<bool> {
     let Request { slot, folder, editor, .. } = request;
     let workspace = journal.workspace(folder).filter(|record| record.is_for(slot));
@@ -163,7 +172,8 @@ fn editor_command(machine: &Machine, editor: &Editor, folder: &Path) -> Result<C
     Ok(command)
 }
 
-/// Replaces this process, so that the editor gets the terminal's signals and its exit status is the command's.
+/// Replaces this process with the editor. The editor thus gets the terminal's signals directly, and the shell sees the
+/// editor's exit status.
 #[cfg(unix)]
 fn execute(mut command: Command) -> Result<()> {
     Err(std::os::unix::process::CommandExt::exec(&mut command).into())

@@ -30,10 +30,11 @@ use crate::verbs::{board, invites, join, members, messages, print, projects, sta
 
 const SMALL_BINARY: &str = "conclave-mesh";
 
-/// Result of [`Program::command`] for this process, so that any error can name the command that helps.
+/// Result of [`Program::command`] for this process. Error messages use it to suggest a command that fixes the problem.
 static COMMAND: OnceLock<String> = OnceLock::new();
 
-// The verbs and the flag that they share. A doc comment here would replace the help text of the enclosing command.
+// The subcommands, and the `--address` flag that they share. This is not a doc comment, because clap would show a doc
+// comment in place of the help text of the enclosing command.
 #[derive(Args)]
 #[command(arg_required_else_help = true)]
 pub struct MeshArgs {
@@ -81,7 +82,7 @@ enum Verb {
     Status(verbs::OutputArgs),
     /// Send a message as one of your agents
     Send(messages::SendArgs),
-    /// Show the messages of one of your agents, without confirming them
+    /// Show the messages of one of your agents, without marking them as received
     Read(messages::ReadArgs),
     /// List the meshworks and their agents
     #[command(visible_aliases = ["list", "ls"])]
@@ -105,7 +106,7 @@ pub struct Program {
 }
 
 impl Program {
-    /// Describes this process. If the system does not know the executable's path, uses the name that started it.
+    /// Describes the running program. If the operating system cannot report the executable's path, uses `argv[0]`.
     pub fn current(first_arguments: &[&str]) -> Program {
         let started_as = || std::env::args_os().next().map_or_else(|| SMALL_BINARY.into(), PathBuf::from);
         Program {

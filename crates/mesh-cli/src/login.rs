@@ -44,7 +44,7 @@ impl fmt::Debug for Login {
 #[derive(Args)]
 pub(crate) struct LoginArgs {
     /// Key of the account; leave it out to be asked, which keeps the key out of the shell's history
-    // A list, so that `Bearer KEY` works without quotes.
+    // The argument is a list of words, so that a user can paste `Bearer KEY` without quotes.
     key: Vec<String>,
 }
 
@@ -79,18 +79,20 @@ pub(crate) async fn find_or_ask(address: Option<&str>) -> Result<Login> {
     Ok(login)
 }
 
-/// Returns the slots for which this user accepted an invite.
+/// Returns each agent (a team name and an agent name) for which this user accepted an invite.
 pub(crate) fn guest_slots() -> Vec<Slot> {
     Remembered::read().map(|remembered| remembered.guest_slots(None)).unwrap_or_default()
 }
 
-/// Returns the slots for which this user accepted an invite, only those of one gateway if the user names one.
+/// Returns the agents (`MESH/AGENT`) for which this user accepted an invite. If the user names a gateway address,
+/// returns only the agents at that gateway.
 pub(crate) fn guest_slots_at(address: Option<&str>) -> Result<Vec<Slot>> {
     let address = named_address(address)?;
     Ok(Remembered::read().map(|remembered| remembered.guest_slots(address.as_deref())).unwrap_or_default())
 }
 
-/// Returns the flag's address, else the variable's, else the remembered one, else that of `conclave dev`.
+/// Returns the gateway's address: from the flag, else from `CONCLAVE_MESH_ADDRESS`, else from the user's saved
+/// settings, else the address of `conclave dev`.
 pub(crate) fn choose_address(flag: Option<&str>, slot: Option<&Slot>) -> Result<String> {
     match named_address(flag)? {
         Some(address) => Ok(address),
@@ -147,8 +149,9 @@ fn named_address(flag: Option<&str>) -> Result<Option<String>> {
     }
 }
 
-/// Looks for a guest's key even if the slot is not remembered, because an editor may start the bridge without the
-/// `XDG_CONFIG_HOME` that the user's shell has.
+/// Returns the key from the environment, else the guest's key for `slot` from the keychain, else the account's key.
+/// Looks for the guest's key even if the user's settings do not list `slot`. The settings may be missing, because an
+/// editor may start the bridge without the `XDG_CONFIG_HOME` of the user's shell.
 fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
     if let Some(key) = key_from_variable()? {
         return Ok(Some(key));
@@ -193,7 +196,7 @@ fn ask_for_key(address: &str) -> Result<String> {
     pasted::key(&line)
 }
 
-/// Asks the gateway whose key this is, and keeps the key in the keychain.
+/// Checks the key by asking the gateway for its owner, and stores the key in the system keychain.
 async fn check_and_store(login: &Login) -> Result<()> {
     let me = Api::new(login)?.get("/me").await?;
     let entry = Entry::for_key(&login.address, guest_slot(&me)?.as_ref());
@@ -212,7 +215,8 @@ fn remember(login: &Login, me: &Value) -> Result<()> {
     Remembered::update(|remembered| remembered.add(&login.address, slot.as_ref()))
 }
 
-/// Returns the slot that an answer of `/me` names, which only a guest has.
+/// Returns the meshwork and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the caller is a
+/// guest.
 fn guest_slot(me: &Value) -> Result<Option<Slot>> {
     me["meshwork"].as_str().zip(me["agent"].as_str()).map(|(mesh, agent)| Slot::new(mesh, agent)).transpose()
 }

@@ -1,7 +1,8 @@
-//! The verb `setup`: makes an agent's workspace and the entry in its editor's configuration, or takes both back.
+//! The subcommand `setup`: creates an agent's workspace and adds the MCP server to the editor's configuration, or
+//! undoes both.
 //!
-//! [`parts`] decides which edits a workspace needs, [`plan`] turns them into new file contents, and [`journal`]
-//! remembers them for `--remove`.
+//! [`parts`] decides which file edits a workspace needs. [`plan`] turns the edits into new file contents. [`journal`]
+//! records the edits, so that `--remove` can undo them.
 
 pub(crate) mod console;
 mod edit;
@@ -48,7 +49,8 @@ pub(crate) struct SetupArgs {
     remove: bool,
 }
 
-// The flags that `setup`, `run` and `go` share. A doc comment here would replace their descriptions in the help.
+// The flags that `setup`, `run` and `go` share. This is not a doc comment, because clap would show a doc comment as the
+// description of those commands.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Target {
     /// claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
@@ -63,10 +65,10 @@ pub(crate) struct Target {
     pub yes: bool,
 }
 
-// The flags that decide what an editor's entry contains.
+// The flags that decide what `setup` writes into an editor's configuration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, clap::Args, Serialize, Deserialize)]
 pub(crate) struct Options {
-    /// Let the editor call the gateway itself instead of starting this program as a bridge
+    /// Let the editor call the gateway directly over HTTP, instead of starting this program to relay its calls
     #[arg(long)]
     pub http: bool,
     /// Let the editor call all tools except meshcode_take_over without asking (Claude Code, Cline, Codex)
@@ -77,7 +79,7 @@ pub(crate) struct Options {
     pub hook: bool,
 }
 
-/// One editor that shall work as one agent in one folder.
+/// A request to set up one editor to act as one agent in one folder.
 pub(crate) struct Request {
     pub slot: Slot,
     pub address: String,
@@ -87,11 +89,11 @@ pub(crate) struct Request {
     pub options: Options,
 }
 
-/// The changes that may be made without a question.
+/// The file changes that `setup` may make without asking the user.
 #[derive(Clone, Copy)]
 pub(crate) enum Consent<'a> {
     All,
-    /// New files in this workspace, and changes to its workspace file.
+    /// Allows creating files in this workspace folder, and changing the file that holds the workspace's own settings.
     NewFilesIn(&'a Path),
     Nothing,
 }
@@ -114,7 +116,8 @@ pub(crate) async fn run(args: SetupArgs, address: Option<&str>, program: &Progra
     Ok(())
 }
 
-/// Makes the workspace and the editor's entry, and tells the user what else to know.
+/// Creates the workspace and adds the MCP server to the editor's configuration. Then prints the result and any further
+/// hints for the user.
 pub(crate) fn install(machine: &Machine, program: &Program, request: &Request, consent: Consent) -> Result<()> {
     let Request { slot, folder, editor, .. } = request;
     match carry_out(machine, consent, || parts::install(machine, program, request))? {
@@ -136,7 +139,8 @@ pub(crate) enum Outcome {
     Unchanged,
 }
 
-/// Shows the diff of a plan, asks unless `consent` covers it, and writes the files.
+/// Shows the file changes of a plan as a diff, and writes the files. First asks the user, unless `consent` already
+/// covers the changes.
 pub(crate) fn carry_out(machine: &Machine, consent: Consent, plan: impl Fn() -> Result<Plan>) -> Result<Outcome> {
     let mut lock = lock_out_other_commands(machine);
     let mut planned = plan()?;
@@ -151,7 +155,8 @@ pub(crate) fn carry_out(machine: &Machine, consent: Consent, plan: impl Fn() -> 
         Consent::Nothing => false,
     };
     if !has_consent {
-        // Other commands must not wait for the answer, so the files can change meanwhile and are read again.
+        // Release the lock, so that other commands do not wait for the user's answer. The files can change meanwhile,
+        // so read them again afterwards.
         drop(lock);
         let answer = console::ask("Make these changes? [y/N]")?
             .context("nothing was changed, because there is no terminal to ask on; add --yes to make these changes")?;
@@ -175,8 +180,9 @@ pub(crate) fn command_line(program: &Program, slot: &Slot, folder: &Path) -> Str
     format!("{} {words}", program.command())
 }
 
-/// Keeps two commands from updating the journal at once, until the result is dropped. The lock is on the home folder,
-/// so that no lock file stays behind. A system that cannot lock a folder goes on without the lock.
+/// Takes a lock that keeps two commands from updating the journal at once. Dropping the returned file releases the
+/// lock. The lock is on the home folder, so that no lock file stays behind. Returns `None` if the system cannot lock a
+/// folder; the command then continues without the lock.
 fn lock_out_other_commands(machine: &Machine) -> Option<File> {
     File::open(&machine.home).ok().filter(|home| home.lock().is_ok())
 }

@@ -67,7 +67,7 @@ fn parse_id(id: &str) -> Result<String> {
     Ok(id.to_owned())
 }
 
-/// Reads a path again, and keeps trying while the gateway is unavailable.
+/// Sends a GET request for `path`, and retries for as long as the gateway is unavailable.
 async fn get_when_available(api: &Api, path: &str) -> Result<Value> {
     let mut has_warned = false;
     loop {

@@ -14,8 +14,8 @@ use crate::slot::Slot;
 /// Name of the file that marks a folder as a workspace.
 pub(crate) const FILE_NAME: &str = ".conclave-mesh.json";
 
-/// The content of a workspace's `.conclave-mesh.json`. The file's address is not read, because the file may have come
-/// with cloned code.
+/// The content of a workspace's `.conclave-mesh.json`. The gateway address in the file is ignored, because the file may
+/// have come with a cloned repository and cannot be trusted.
 pub(crate) struct Workspace {
     pub slot: Slot,
     /// Name of the editor that was last set up or started here.

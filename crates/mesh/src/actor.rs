@@ -1,7 +1,8 @@
 //! Makes sure that only one window at a time speaks for an agent.
 //!
-//! The record `live` names that window. Every transaction of a window has the record's revision as a condition, so a
-//! window that was replaced cannot write, whatever its gateway still believes.
+//! The agent's `live` record names the editor window that may act as the agent. Every transaction of a window requires
+//! that this record's revision is unchanged. A window that was replaced therefore cannot write, even if its gateway has
+//! not yet seen the replacement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +19,8 @@ use crate::room::{Stored, format_time, revision_of};
 use crate::shared::Shared;
 use crate::transaction::Transaction;
 
-/// A window renews its lease once this fraction of it has passed: once a minute by default.
+/// Number of times that an editor window renews its lease per lease duration. With the default duration, that is once a
+/// minute.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 5;
 /// Minimum time between two writes of an agent's `activity` record.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(60);
@@ -29,12 +31,13 @@ pub(crate) struct Actor {
     pub meshwork: Meshwork,
     pub agent: String,
     pub seat: Arc<Seat>,
-    /// The caller's window, as it is stored once it is live. `None` for the command line, which has no window.
+    /// The record that the room stores for the caller's editor window while that window acts as the agent. `None` for
+    /// the command line, which has no window.
     pub window: Option<Live>,
 }
 
 impl Actor {
-    /// Checks that the caller may act as the agent. A guest may omit the names.
+    /// Checks that the caller may act as `agent`. A guest, whose key is valid for only one agent, may omit `agent`.
     pub async fn new(caller: Arc<Caller>, meshwork: &str, agent: Option<&str>, window: Option<Live>) -> Result<Actor> {
         let meshwork = caller.open(meshwork).await?;
         let agent = match (caller.own_agent(&meshwork)?, agent) {
@@ -53,17 +56,18 @@ impl Actor {
         self.window.as_ref().map_or("", |live| &live.window)
     }
 
-    /// Returns the agent's `live` record if it names this window.
+    /// Returns the agent's `live` record, if that record says that this editor window acts as the agent.
     pub fn own_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| live.value.window == self.window_id())
     }
 
-    /// Returns the agent's `live` record if it names another window.
+    /// Returns the agent's `live` record, if that record says that another editor window acts as the agent.
     pub fn other_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
     }
 
-    /// Refuses a guest that was revoked, and a window that is not allowed to speak.
+    /// Fails if the caller is a guest whose access was revoked. Also fails if another editor window has replaced the
+    /// caller's window as the one that acts as the agent.
     pub fn check(&self, board: &Board) -> Result<()> {
         self.require_membership(board, &mut Transaction::default())?;
         let other = self.other_lease(board);
@@ -79,7 +83,8 @@ impl Actor {
         Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", elsewhere))
     }
 
-    /// Makes the transaction depend on the guest's membership.
+    /// If the caller is a guest, adds to the transaction the condition that the guest's membership is unchanged. Fails
+    /// if the meshwork does not exist or the guest was revoked.
     pub fn require_membership(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         if board.identity.is_none() {
             return Err(crate::meshwork::unknown(self.meshwork.name()));
@@ -90,8 +95,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Makes the transaction depend on this window being the live one. Takes the lease if it is free, and renews it
-    /// when that is due.
+    /// Adds to the transaction the condition that this editor window holds the lease to act as the agent. Takes the
+    /// lease if it is free, and renews it when a renewal is due.
     pub fn guard(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.check(board)?;
         self.require_membership(board, transaction)?;
@@ -107,7 +112,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Like [`Actor::guard`], and also lets the status board show that the agent is working.
+    /// Like [`Actor::guard`], but also updates the agent's `activity` record, so that the status board shows the agent
+    /// as working.
     pub fn guard_work(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.guard(board, transaction)?;
         let is_recent = |noted: &Stored<String>| noted.value == self.window_id() && noted.age() < ACTIVITY_INTERVAL;
@@ -118,7 +124,8 @@ impl Actor {
     }
 }
 
-/// Plans to give or renew a window's lease, and to renew the agent's claims unless they have ended.
+/// Adds writes to `transaction` that grant or renew the lease of a window (a running editor that acts as the agent).
+/// The writes also renew the agent's claims on tasks, unless the claims have ended.
 pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &Live, transaction: &mut Transaction) {
     transaction.require(&key::live(agent), revision_of(board.live.get(agent)));
     transaction.put_for(&key::live(agent), window, shared.window_ttl());
@@ -128,14 +135,15 @@ pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &
     }
 }
 
-/// Plans to end the lease of an agent's live window, and with it the window's wait.
+/// Adds writes to the transaction that end the lease of the editor window that acts as `agent`. The writes also delete
+/// the record of that window's `wait` call.
 pub(crate) fn end_lease(agent: &str, lease: &Stored<Live>, transaction: &mut Transaction) {
     transaction.require(&key::live(agent), lease.revision);
     transaction.delete(&key::live(agent));
     transaction.delete(&key::wait(agent));
 }
 
-/// Describes a live window for other windows.
+/// Returns the JSON that tells other editor windows which client acts as the agent, and when that client was last seen.
 pub(crate) fn describe(lease: &Stored<Live>) -> Value {
     json!({"client": lease.value.client, "seen": format_time(lease.time)})
 }

@@ -32,7 +32,8 @@ async fn route(shared: Arc<Shared>, request: &Parts, body: Body) -> Result<Respo
     let path = request.uri.path().strip_prefix(PREFIX).unwrap_or_default();
     let path: Vec<&str> = path.trim_end_matches('/').split('/').collect();
     let (method, base_url) = (request.method.as_str(), web::base_url(request, shared.options.tls));
-    // Read the body first, so that a client cannot hold it back until after its key is revoked.
+    // Read the body before authenticating. Otherwise a client could authenticate, delay the body, and have the request
+    // run after its key was revoked.
     let body = web::read_body(body).await?;
     if (method, &path[..]) == ("POST", &["join"]) {
         return Ok(created(Box::pin(invites::join(&shared, body::parse(&body)?, &base_url)).await?));

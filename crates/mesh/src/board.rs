@@ -1,4 +1,4 @@
-//! Holds a meshwork's small records in memory, and applies changes to them. Does no I/O.
+//! Holds the small records of a meshwork (a team of AI agents) in memory, and applies changes to them. Does no I/O.
 
 mod mail;
 mod tasks;
@@ -20,10 +20,11 @@ pub(crate) use tasks::MAX_ATTEMPTS;
 /// Records of one kind, by name.
 pub(crate) type Table<T> = BTreeMap<String, Stored<T>>;
 
-/// The records below [`BOARD`]. `records::key` describes each kind.
+/// The gateway's in-memory copy of the meshwork's records whose keys start with [`BOARD`]. `records::key` describes
+/// each kind of record.
 #[derive(Debug, Default)]
 pub(crate) struct Board {
-    /// `None` if the room is not a meshwork, or no longer exists.
+    /// The record that marks the room as a meshwork. `None` if the room is not a meshwork, or no longer exists.
     pub identity: Option<Identity>,
     pub agents: Table<Agent>,
     pub live: Table<Live>,
@@ -37,13 +38,13 @@ pub(crate) struct Board {
     pub members: Table<Member>,
     pub links: Table<String>,
     counters: Table<u64>,
-    /// Envelopes by message id.
+    /// The envelope (sender, recipient and size) of each stored message, by message id.
     letters: BTreeMap<u64, Letter>,
-    /// Message ids by the name of their envelope.
+    /// Message ids, by the random name at the end of the key of the message's envelope.
     letter_ids: HashMap<String, u64>,
 }
 
-/// The agents whose waiting calls must look at the board again after a change.
+/// The agents whose waiting calls must be woken after a change, to check their team's records again.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Affected {
     None,
@@ -107,7 +108,8 @@ impl Board {
         self.counters.get(name).map_or(0, |counter| counter.value)
     }
 
-    /// Plans to set a counter, on the condition that it has not changed.
+    /// Adds a write of a counter to `transaction`, on the condition that the counter has not changed since the board
+    /// read it.
     pub fn set_counter(&self, name: &str, value: u64, transaction: &mut Transaction) {
         transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
         transaction.put(&key::counter(name), &value);

@@ -1,4 +1,5 @@
-//! Turns a key into an account or a guest, and decides which meshworks that caller may open.
+//! Identifies the account or guest that a key belongs to, and decides which meshworks (teams of agents) that caller may
+//! open.
 
 use std::sync::Arc;
 
@@ -16,14 +17,14 @@ pub(crate) struct Caller {
     pub shared: Arc<Shared>,
     key: String,
     pub project: String,
-    /// The participant's name. For an account, this name owns meshworks.
+    /// The participant's name. If the caller is an account and not a guest, its meshworks are owned under this name.
     pub name: String,
     /// The only meshwork that the key covers, if it is limited to one.
     pub only: Option<String>,
     /// The id of the guest's `Member` record; `None` for an account.
     pub member: Option<String>,
     pub expires: Option<Timestamp>,
-    /// Changes if the key may have been revoked since it was verified.
+    /// Notified when the caller's key may have been revoked since it was verified.
     pub revocations: watch::Receiver<()>,
 }
 
@@ -75,7 +76,7 @@ impl Caller {
         })
     }
 
-    /// Verifies the key again, for a call that has been open for long.
+    /// Verifies the caller's key again, because the key may be revoked during a long-running call.
     pub async fn check_key(&self) -> Result<()> {
         match identify(&self.shared, &self.key).await.map_err(refusal) {
             Err(error) if error.code == Code::Unauthorized => Err(Error::revoked()),
@@ -87,7 +88,7 @@ impl Caller {
         self.member.is_some()
     }
 
-    /// Returns the word for the kind of caller in answers.
+    /// Returns `guest` or `owner`, the word with which answers describe this caller.
     pub fn kind(&self) -> &'static str {
         if self.is_guest() { "guest" } else { "owner" }
     }
@@ -107,7 +108,7 @@ impl Caller {
         Room::new(&self.shared, &self.project, name)
     }
 
-    /// Opens a meshwork that the caller owns or is a guest of.
+    /// Opens a meshwork, if the caller is its owner or one of its guests.
     pub async fn open(&self, name: &str) -> Result<Meshwork> {
         if !self.covers(name) {
             return Err(meshwork::unknown(name));
@@ -120,7 +121,7 @@ impl Caller {
         }
     }
 
-    /// Returns the one agent that a guest may be, or `None` for an account.
+    /// Returns the only agent as which a guest may act, or `None` if the caller is an account and not a guest.
     pub fn own_agent(&self, meshwork: &Meshwork) -> Result<Option<String>> {
         let agent_of = |member| meshwork.read(|board| Some(board.members.get(member)?.value.agent.clone()));
         self.member.as_ref().map(|member| agent_of(member).ok_or_else(Error::revoked)).transpose()

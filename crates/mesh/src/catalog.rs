@@ -13,23 +13,23 @@ use crate::error::{Code, Error};
 
 /// Start of every tool's name.
 const PREFIX: &str = "meshcode_";
-/// Most characters of an unknown argument's name that an error repeats.
+/// Maximum number of characters of an unknown argument's name that an error message quotes.
 const MAX_REPEATED_CHARS: usize = 64;
 
 static CATALOG: LazyLock<Catalog> =
     LazyLock::new(|| Catalog::parse(include_str!("tools.json")).expect("tools.json is built in, and a test parses it"));
 
-/// Returns the array of tools that `tools/list` shows to a guest or to an owner.
+/// Returns the tools for the response to `tools/list`: a guest's tools if `guest` is true, otherwise an owner's.
 pub(crate) fn list(guest: bool) -> &'static Value {
     if guest { &CATALOG.guest_list } else { &CATALOG.owner_list }
 }
 
-/// Finds a tool by its full name. The tools for owners do not exist for a guest.
+/// Finds an MCP tool by its full name. If `guest` is true, tools that only owners may use are not found.
 pub(crate) fn find(name: &str, guest: bool) -> Option<&'static Entry> {
     CATALOG.entries.iter().find(|entry| entry.name == name && (entry.guest || !guest))
 }
 
-/// Checks arguments for the tool whose name without `meshcode_` is given.
+/// Checks the arguments of a tool call. `short_name` is the tool's name without the prefix `meshcode_`.
 pub(crate) fn check_arguments(short_name: &str, arguments: Value) -> Result<Map<String, Value>, Error> {
     let entry = CATALOG.entries.iter().find(|entry| entry.short_name() == short_name);
     entry.ok_or_else(|| Error::new(Code::NotFound, format!("there is no tool {short_name}")))?.check(arguments)

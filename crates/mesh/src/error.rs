@@ -60,7 +60,7 @@ impl Error {
         Error::new(Code::InvalidArguments, format!("{field} {problem}")).with("field", field)
     }
 
-    /// Returns the error for a failure that may pass.
+    /// Returns the error for a failure that may be temporary.
     pub fn unavailable(cause: impl Display) -> Error {
         Error::new(Code::Unavailable, format!("{cause}; try again in a moment"))
     }
@@ -100,7 +100,7 @@ impl Error {
     }
 }
 
-/// Converts the failure of a call that the edge made with its own token.
+/// Converts the error of a room API call that this crate made with its own token, not with the caller's.
 impl From<ClientError> for Error {
     fn from(error: ClientError) -> Error {
         match error.reason {
@@ -120,7 +120,8 @@ pub(crate) fn check_length(code: Code, field: &str, text: &str, limit: usize) ->
     Err(Error::new(code, message).with("field", field).with("limit", limit).with("actual", text.len()))
 }
 
-/// Refuses one more of `what` if there are `limit` already.
+/// Checks that another item may be added: fails if `count` has reached `limit`. The error names the items (`what`) and
+/// suggests `remedy`.
 pub(crate) fn check_count(what: &str, count: usize, limit: usize, remedy: &str) -> Result<()> {
     if count < limit {
         return Ok(());

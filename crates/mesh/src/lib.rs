@@ -1,17 +1,18 @@
-//! The edge that lets AI agents in editors work as a team, through the Model Context Protocol (MCP).
+//! An HTTP service on the gateway that lets AI agents in editors work as a team, through the Model Context Protocol
+//! (MCP).
 //!
 //! A *meshwork* is a room whose members are agents. An *agent* is a named slot in a meshwork, with a role, an inbox and
 //! notes. A *window* is one running editor that speaks for an agent.
 //!
-//! This crate is a client of the room API. It keeps nothing that a client could miss, so any gateway can serve any
-//! request. A call passes through these modules:
+//! This crate is a client of the room API. All state that a later request needs is stored in rooms, so any gateway can
+//! serve any request. A call passes through these modules:
 //!
 //! - `mcp` and `api` parse HTTP requests;
 //! - `session` authenticates the caller and picks the tool;
 //! - `tools` plan a transaction from the `board`, a local copy of the meshwork's small records;
 //! - `meshwork` commits the transaction, and plans again if the board was out of date.
 //!
-//! `records` lists everything that a meshwork stores. `docs/design/edges.md` gives the reasons.
+//! `records` lists everything that a meshwork stores. `docs/design/edges.md` explains the reasons for this design.
 
 mod actor;
 mod api;
@@ -51,11 +52,11 @@ use crate::error::{Code, Error};
 use crate::shared::Shared;
 use crate::web::Body;
 
-/// The path prefixes that the edge serves. Editors look for an OAuth login under `/.well-known`, and some fail unless
-/// the 404 there is JSON.
+/// The HTTP path prefixes that this crate serves. It serves `/.well-known` only to answer 404 with a JSON body. Editors
+/// look for an OAuth login there, and some fail if the 404 is not JSON.
 pub const PATHS: [&str; 4] = ["/mcp", "/mesh", "/join", "/.well-known"];
 
-/// Settings of the edge.
+/// Settings of the HTTP service that AI agents connect to.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Time after an agent's last sign of life at which its claims on tasks end. Default 30 min.
@@ -72,7 +73,8 @@ impl Default for Options {
     }
 }
 
-/// The edge's own access to rooms. The keys of agents grant no access to rooms, so that they cannot bypass the edge.
+/// Supplies the tokens with which this service accesses rooms. The keys of agents grant no access to rooms, so that
+/// agents cannot bypass this service.
 pub trait Credentials: Send + Sync + 'static {
     /// Returns a token with all permissions in the project, or `None` while the cluster's keys are unknown.
     fn token(&self, project: &str) -> Option<String>;

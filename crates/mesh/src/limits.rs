@@ -1,21 +1,24 @@
-//! The limits of a meshwork. Together they keep a board below 16 MiB and a room below its default limit of entries.
+//! The limits of a meshwork (a team of agents, stored in one room). Together they keep the meshwork's in-memory records
+//! (its `Board`) below 16 MiB, and its room below the default limit on state entries.
 
 pub(crate) const MAX_AGENTS: usize = 200;
 pub(crate) const MAX_LINKS: usize = 50;
 pub(crate) const MAX_OPEN_TASKS: usize = 10_000;
 pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
-/// Maximum number of a meshwork's event streams at one gateway.
+/// Maximum number of open streams of server-sent events that one gateway serves for one meshwork (a room of agents).
 pub(crate) const MAX_EVENT_STREAMS: usize = 100;
-/// A closed task is deleted once this many later tasks were added. Its reports stay in the room's log.
+/// Number of newer tasks after which a closed task is deleted. The task's reports stay in the room's log.
 pub(crate) const KEPT_TASKS: u64 = 10_000;
 
-/// Number of recent messages that are kept for `read` although their recipients have confirmed them.
+/// Number of recent messages that are kept even after their recipients have confirmed receiving them, so that the
+/// `read` tool can still show them.
 pub(crate) const KEPT_MESSAGES: usize = 1_000;
 /// Maximum number of unconfirmed messages that are addressed to one agent by name.
 pub(crate) const MAX_INBOX_MESSAGES: usize = 1_000;
-/// Maximum number of broadcasts that an agent has not confirmed. An agent whose editor never opens stops further
-/// broadcasts at this limit, and leaves space for messages by name.
+/// Maximum number of broadcasts that an agent has not confirmed. Once any agent reaches this limit, for example because
+/// its editor is never opened, further broadcasts are refused. The limit is below `MAX_MESSAGES`, so that space remains
+/// for messages to single agents.
 pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
 /// Maximum number of messages in a meshwork.
 pub(crate) const MAX_MESSAGES: usize = 10_000;

@@ -1,8 +1,9 @@
 //! Carries messages between linked meshworks, exactly once and in order.
 //!
-//! No commit spans two rooms. The sender's commit therefore puts the message into its own room's outbox. Any gateway
-//! can then copy it to the target. The same commit records there the outbox revision up to which messages have arrived,
-//! so a second copy fails its condition. A gateway may thus die at any point.
+//! No commit spans two rooms. The sender's commit therefore puts the message into an outbox in the sender's room. Any
+//! gateway can then copy the message to the target room. The commit that copies it also records, in the target room,
+//! the outbox revision up to which messages have arrived. That commit is conditional on this record, so a second
+//! attempt to copy the message fails. A gateway may thus die at any point.
 
 use conclave_proto::v1::Entry;
 
@@ -15,7 +16,7 @@ use crate::records::{Message, Outgoing, key};
 use crate::room::Stored;
 use crate::transaction::Transaction;
 
-/// Opens the meshwork `name` if both it and `own` want the link.
+/// Opens the meshwork `name`. Fails unless that meshwork and `own` have each requested a link to the other.
 pub(crate) async fn open_linked(own: &Meshwork, name: &str) -> Result<Meshwork> {
     let not_linked = || {
         let name = names::shorten(name, 64);
@@ -31,7 +32,8 @@ pub(crate) async fn open_linked(own: &Meshwork, name: &str) -> Result<Meshwork> 
     if identity.id == wanted_id && wants_us { Ok(other) } else { Err(not_linked()) }
 }
 
-/// Plans to send `message` to `agent` of the linked meshwork `target`.
+/// Adds to `transaction` the writes that send `message` to `agent`. The agent belongs to `target`, another meshwork
+/// (team of agents) that is linked to the sender's.
 pub(crate) async fn send(
     actor: &Actor,
     target: &Meshwork,
@@ -49,7 +51,8 @@ pub(crate) async fn send(
     own.read(|board| {
         board.check_space_for(&message.to[0])?;
         board.store(message, None, transaction);
-        // Each meshwork numbers its messages by itself, so a reply must name the id that the other side knows.
+        // Each meshwork (team of agents) numbers its messages independently. A reply must therefore use the id that the
+        // answered message has in the target meshwork.
         let answered = message.reply_to.and_then(|id| board.letter(id)).map(|letter| &letter.envelope);
         let answered = answered.filter(|letter| letter.from.split('/').next() == Some(target.name()));
         let message = Message {
@@ -63,20 +66,21 @@ pub(crate) async fn send(
     })
 }
 
-/// Moves the messages that the meshwork `source` holds for `target`.
+/// Delivers the messages for `target` that wait in the outbox of the meshwork `source`.
 pub(crate) async fn deliver(source: &str, target: &Meshwork) -> Result<()> {
     let Some(source_id) = target.read(|board| board.links.get(source).map(|link| link.value.clone())) else {
         return Ok(());
     };
     let source = target.room.sibling(source);
     let outbox = key::outgoing(format!("{}/", target.identity()?.id));
-    // The listing must be complete. Otherwise a later message could arrive first, and the earlier one would be skipped.
+    // List the whole outbox before sorting it by revision. With a partial list, a later message could be copied first,
+    // and the target would then skip the earlier message as already received.
     let mut entries: Vec<Entry> = source.list(&outbox, true, usize::MAX).await?;
     entries.sort_unstable_by_key(|entry| entry.revision);
     let received = format!("received/{source_id}");
     for entry in entries {
         let key = format!("{outbox}{}", entry.key);
-        // An absent message was delivered by another gateway.
+        // If the message is no longer in the outbox, another gateway has already delivered it.
         let Some(Stored { value, revision, .. }) = source.get::<Outgoing>(&key).await? else { continue };
         if value.source != source_id {
             continue;

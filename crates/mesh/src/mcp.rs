@@ -1,9 +1,10 @@
-//! Serves `/mcp`: the Streamable HTTP transport of the Model Context Protocol, in all its versions and without state.
+//! Serves `/mcp`: the Streamable HTTP transport of the Model Context Protocol. Supports all protocol versions, and
+//! stores no session state.
 //!
-//! A gateway holds many thousands of waiting calls, so a request has two phases.
-//! The first reads, checks and authenticates the request, and then frees its headers, body and JSON.
-//! (A header value or URI that stayed alive would pin the connection's whole read buffer.)
-//! The second holds only the running call, which the connection's own task polls.
+//! A gateway holds many thousands of waiting calls, so each call must use little memory. A request therefore has two
+//! phases. The first phase reads, checks and authenticates the request, and then frees its headers, body and JSON. (A
+//! header value or URI that stayed alive would pin the connection's whole read buffer.) The second phase holds only the
+//! running call, which the connection's own task polls.
 
 mod events;
 mod headers;
@@ -37,7 +38,7 @@ const MAX_BATCH_MESSAGES: usize = 32;
 /// Answers one HTTP request for the path `/mcp`.
 pub(crate) async fn handle(shared: Arc<Shared>, request: Request<Body>) -> Response<Body> {
     let arrival = Instant::now();
-    // The box frees the memory of the first phase before the second begins.
+    // Box the future of `begin`, so that its memory is freed before the possibly long wait for the call's response.
     let outcome = Box::pin(begin(shared, request)).await;
     let call = match outcome {
         Ok(Outcome::Running { call, may_stream: true }) => return call.respond(arrival).await,
@@ -48,7 +49,7 @@ pub(crate) async fn handle(shared: Arc<Shared>, request: Request<Body>) -> Respo
     web::json(StatusCode::OK, &call.response.await)
 }
 
-/// Result of the first phase.
+/// Result of reading, checking and authenticating a request: a finished response, or a call that is still running.
 enum Outcome {
     Finished(Response<Body>),
     Running { call: RunningCall, may_stream: bool },
@@ -115,7 +116,8 @@ async fn begin_single(shared: Arc<Shared>, request: &Parts, key: String, json: V
     })
 }
 
-/// Begins all messages of a batch, as version 2025-03-26 requires. They run concurrently and are answered together.
+/// Starts handling all messages of a JSON-RPC batch. MCP version 2025-03-26 requires support for batches. The messages
+/// run concurrently and are answered together.
 async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: Vec<Value>) -> Result<Outcome, Error> {
     if let Err(fault) = check_batch(request, &batch) {
         return Ok(Outcome::refused(&fault, &Value::Null));
@@ -133,7 +135,8 @@ async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: V
     Ok(Outcome::Running { call, may_stream: headers::accepts_events(&request.headers) })
 }
 
-/// Begins one message of a batch and returns its future response, unless the message gets none.
+/// Starts handling one message of a JSON-RPC batch. Returns a future for the response, or `None` if the message gets no
+/// response.
 async fn begin_in_batch(session: &Session, request: &Parts, json: Value) -> Option<BoxFuture<'static, Value>> {
     let id = message::reply_id(&json);
     let response = match check(request, json) {

@@ -1,4 +1,4 @@
-//! Opens a meshwork and changes it with optimistic transactions.
+//! Opens a meshwork (a team of agents, stored in one room) and changes it with optimistic transactions.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,9 +13,10 @@ use crate::records::Identity;
 use crate::room::Room;
 use crate::transaction::{Committed, Transaction};
 
-/// Time after which a change that keeps losing against other writers fails as `unavailable`.
+/// Time after which a change fails as `unavailable` if every attempt conflicts with a concurrent write.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Growth of the pause between two attempts of a change, and its maximum.
+/// After each failed attempt of a change, the pause before the next attempt doubles and grows by `PAUSE_STEP`, up to
+/// `MAX_PAUSE`.
 const PAUSE_STEP: Duration = Duration::from_millis(2);
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
@@ -26,7 +27,8 @@ pub(crate) struct Meshwork {
 }
 
 impl Meshwork {
-    /// Opens a meshwork, whoever owns it. Its board has every change that was acknowledged before this call.
+    /// Opens a meshwork without checking who owns it. The returned meshwork's in-memory state (its board) includes
+    /// every change that was acknowledged before this call.
     pub async fn open(room: Room) -> Result<(Meshwork, Identity)> {
         let opened = async {
             if !names::is_valid(&room.name) {
@@ -55,8 +57,9 @@ impl Meshwork {
         self.read(|board| board.identity.clone()).ok_or_else(|| unknown(self.name()))
     }
 
-    /// Commits the transaction that `plan` returns. If a condition fails, updates the board and plans again. After
-    /// success, the board contains the change.
+    /// Commits the transaction that `plan` returns. If a condition fails, updates the board (the gateway's in-memory
+    /// copy of the meshwork's records) and calls `plan` again. After success, waits for the board to contain the
+    /// change, but ignores a failure of that wait.
     pub async fn change<T, F>(&self, plan: impl Fn() -> F) -> Result<(T, Committed)>
     where
         F: Future<Output = Result<(Transaction, T)>>,
@@ -66,11 +69,13 @@ impl Meshwork {
         while Instant::now() < deadline {
             let (transaction, result) = plan().await?;
             if let Some(committed) = transaction.commit(&self.room).await? {
-                // The change is durable, so it is reported even if the board lags.
+                // Ignore a failure to update the gateway's in-memory copy of the meshwork. The change is already
+                // durable, so it must be reported as a success.
                 let _ = self.mirror.catch_up(committed.board_revision, &self.room).await;
                 return Ok((result, committed));
             }
-            // An expired record fails conditions at once, but leaves the board only when the host has removed it.
+            // Pause before the retry. A record that has expired makes conditions fail at once, but stays on the board
+            // until the host removes it. Until then, each retry fails again.
             sleep(pause).await;
             pause = (2 * pause + PAUSE_STEP).min(MAX_PAUSE);
             self.mirror.barrier(&self.room).await?;
@@ -78,7 +83,7 @@ impl Meshwork {
         Err(Error::unavailable("other agents keep changing the same records"))
     }
 
-    /// Like [`Meshwork::change`], for a plan that reads only the board.
+    /// Like [`Meshwork::change`], for a `plan` closure that reads only the records held in memory (the board).
     pub async fn change_board<T>(&self, plan: impl Fn(&Board, &mut Transaction) -> Result<T>) -> Result<T> {
         let plan = || {
             let mut transaction = Transaction::default();

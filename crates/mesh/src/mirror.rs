@@ -23,25 +23,29 @@ use crate::room::Room;
 use crate::slots::pause;
 use crate::upkeep::{self, CallLog};
 
-/// Maximum number of meshworks that one gateway mirrors.
+/// Maximum number of agent teams (meshworks) whose records one gateway keeps in memory.
 const MAX_MIRRORS: usize = 20_000;
 /// Maximum number of boards that load at once, so that a restarted gateway does not flood the hosts.
 const MAX_LOADING: usize = 64;
-/// Time after which a watch that does not open stops counting as loading. A shard without a leader must not block others.
+/// Maximum time for which a watch that is still opening counts towards `MAX_LOADING`. Without this limit, watches on a
+/// shard that has no leader could keep all other watches from loading.
 const OPENING_COUNTED_FOR: Duration = Duration::from_millis(500);
-/// Time for which an unused mirror is kept. Longer than the interval at which the bridge pings.
+/// Time for which a gateway keeps an unused in-memory copy of a meshwork (a mirror). Longer than the ping interval of
+/// `conclave mesh serve`, so that its pings keep the copy loaded.
 const LINGER: Duration = Duration::from_secs(60);
-/// Pause before a broken watch is opened again.
+/// Pause before the stream that watches the room's state is reopened after a failure.
 const RELOAD_PAUSE: Duration = Duration::from_millis(250);
-/// Time that a barrier waits for its `Progress` event before it asks again. A failover can lose the event.
+/// Time to wait for the `Progress` event that shows that the gateway's copy of the board is up to date. After this time
+/// the event is requested again, because a failover can lose it.
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time after which a call gives up on a mirror that lags.
+/// Time for which a call waits for the mirror (this gateway's copy of a meshwork's small records) to catch up, before
+/// the call fails.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The names of a project and of one of its meshworks.
 type MeshworkKey = (Arc<str>, Arc<str>);
 
-/// The mirrors of one gateway.
+/// One gateway's in-memory copies (mirrors) of the boards of the meshworks that are in use.
 pub(crate) struct Mirrors {
     open: Mutex<HashMap<MeshworkKey, Arc<Mirror>>>,
     loading: Semaphore,
@@ -60,14 +64,15 @@ pub(crate) struct Mirror {
     pub feeds: Arc<Semaphore>,
 }
 
-/// The calls of one agent at this gateway.
+/// State shared by all calls of one agent at this gateway.
 #[derive(Default)]
 pub(crate) struct Seat {
-    /// Notified when a change of the board may end the agent's wait.
+    /// Notified after a change to the meshwork's records (the board) that may end the agent's waiting call.
     pub changed: Notify,
-    /// Held while a call writes, so that the agent's concurrent calls do not fail each other's conditions.
+    /// Lock held while one of the agent's calls writes. Without the lock, concurrent calls could make each other's
+    /// conditional commits fail.
     pub turn: tokio::sync::Mutex<()>,
-    /// Number of waiting calls.
+    /// Number of this agent's `wait` calls that are currently blocked at this gateway.
     pub waits: AtomicUsize,
 }
 
@@ -76,14 +81,16 @@ impl Mirrors {
         Mirrors { open: Mutex::default(), loading: Semaphore::new(MAX_LOADING) }
     }
 
-    /// Returns the room's mirror, and starts one if there is none. The mirror may lag; see [`Mirror::barrier`].
+    /// Returns the in-memory copy (mirror) of the room's records, and starts one if there is none. The copy may lag
+    /// behind the room; [`Mirror::barrier`] waits until it has caught up.
     pub async fn get(&self, room: &Room) -> Result<Arc<Mirror>> {
         let key = (room.project.clone(), room.name.clone());
         if let Some(mirror) = self.open.lock().get(&key) {
             *mirror.last_used.lock() = Instant::now();
             return Ok(mirror.clone());
         }
-        // The edge's limits do not bound the entries of other rooms, so those are never copied.
+        // Copy only rooms that are meshworks. The mesh's size limits do not apply to other rooms, so a copy of their
+        // entries could be too large.
         if room.entry(IDENTITY).await?.is_none() {
             return Err(Error::new(Code::MeshworkUnknown, "the room is not a meshwork"));
         }
@@ -99,12 +106,14 @@ impl Mirrors {
         Ok(open.entry(key).or_insert_with(start).clone())
     }
 
-    /// Returns once no call has used the mirror for [`LINGER`], and the mirror is removed.
+    /// Waits until no call has used the in-memory copy `mirror` for [`LINGER`], then removes it from the map of open
+    /// copies.
     async fn remove_when_unused(&self, room: &Room, mirror: &Arc<Mirror>) {
-        // The map and the mirror's task hold one reference each.
+        // Reference count of a mirror that no call uses: the map `open` and the mirror's own task hold one reference
+        // each.
         const OWN_REFERENCES: usize = 2;
         loop {
-            // Nothing signals that a mirror is no longer used, so look at intervals.
+            // No event signals that the last call has stopped using this in-memory copy, so check periodically.
             pause(LINGER).await;
             let mut open = self.open.lock();
             if Arc::strong_count(mirror) == OWN_REFERENCES && mirror.last_used.lock().elapsed() >= LINGER {
@@ -144,28 +153,30 @@ impl Mirror {
         *self.revision.borrow()
     }
 
-    /// Returns once the board meets the condition.
+    /// Waits until `condition` is true of the gateway's in-memory copy of the team's records (the board).
     pub async fn wait_until(&self, condition: impl Fn(&Board) -> bool) {
         let _ = self.revision.subscribe().wait_for(|_| self.read(&condition)).await;
     }
 
-    /// Returns the seat of an agent that exists.
+    /// Returns the state that an agent's calls at this gateway share, and creates it if needed. The agent must exist.
     pub fn seat(&self, agent: &str) -> Arc<Seat> {
         self.seats.lock().entry(agent.to_owned()).or_default().clone()
     }
 
-    /// Returns the agents whose seats pass the filter.
+    /// Returns the names of the agents whose per-agent state at this gateway passes `filter`.
     pub fn agents_where(&self, filter: impl Fn(&Seat) -> bool) -> Vec<String> {
         self.seats.lock().iter().filter(|(_, seat)| filter(seat)).map(|(agent, _)| agent.clone()).collect()
     }
 
-    /// Waits until the board has every change that was acknowledged before this call.
+    /// Waits until the board (the gateway's copy of the meshwork's records) has every change that the room acknowledged
+    /// before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
         if self.compare_with_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
     }
 
-    /// Asks the room for the changes that the board lacks, and waits for them. Returns false if that does not tell,
-    /// for instance because the board is still loading. Unlike RequestProgress, this does not wake other gateways.
+    /// Asks the room for the changes that the board (the gateway's in-memory copy) lacks, and waits until the board has
+    /// them. Returns false if this cannot confirm that the board is up to date, for instance because the board is still
+    /// loading. Unlike RequestProgress, this does not wake other gateways.
     async fn compare_with_history(&self, room: &Room) -> Result<bool> {
         let (parent, after_revision) = (room.path(), self.revision());
         if after_revision == 0 {
@@ -182,7 +193,8 @@ impl Mirror {
         if !lacking.next_page_token.is_empty() || !self.reaches(last_change, room).await {
             return Ok(false);
         }
-        // The later revisions did not change the board. Noting that keeps the next comparison short.
+        // The revisions after `last_change` did not change the board. Advance the mirror's revision past them, so that
+        // the next `ListEntryChanges` request covers fewer revisions.
         self.revision.send_if_modified(|revision| {
             let is_behind = (last_change..lacking.revision).contains(revision);
             if is_behind {
@@ -208,7 +220,7 @@ impl Mirror {
         Err(Error::unavailable("the gateway cannot follow the meshwork"))
     }
 
-    /// Waits until the board has all changes up to `revision`.
+    /// Waits until the board (the gateway's copy of the meshwork's records) has all changes up to `revision`.
     pub async fn catch_up(&self, revision: u64, room: &Room) -> Result<()> {
         if self.reaches(revision, room).await { Ok(()) } else { self.barrier(room).await }
     }
@@ -228,7 +240,8 @@ impl Mirror {
         loop {
             let began = Instant::now();
             let ended = Box::pin(self.watch(room)).await;
-            // All mirrors of a project share the edge's token, so they resume instead of reloading together.
+            // After the token has expired, resume the watch instead of reloading. All watches of a project share one
+            // token, so they would otherwise all reload at the same moment.
             if ended.reason == Some(ErrorReason::TokenExpired) && began.elapsed() > RELOAD_PAUSE {
                 continue;
             }
@@ -280,11 +293,13 @@ impl Mirror {
         }
     }
 
-    /// Applies one element of the stream. `snapshot` collects the parts of a snapshot until it is complete.
+    /// Applies one update from the watch stream to the in-memory records. `snapshot` collects the parts of a snapshot
+    /// until it is complete.
     fn apply(&self, update: Update, snapshot: &mut Board) -> Option<()> {
         let mut affected = Vec::new();
         match update.kind {
-            // A snapshot follows. Until then the board lacks the changes that the gap stands for.
+            // The stream has skipped some changes, and sends a snapshot next. Until then, the local copy (`board`)
+            // lacks those changes.
             UpdateKind::Gap(_) => return Some(()),
             UpdateKind::Live(_) => {}
             UpdateKind::Events(batch) => {

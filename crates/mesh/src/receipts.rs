@@ -1,4 +1,5 @@
-//! Gives a call that is sent again one effect. The first call stores its answer in the same commit as its writes.
+//! Ensures that a repeated tool call takes effect only once. The first call stores its answer in the same commit as its
+//! writes.
 
 use std::time::Duration;
 
@@ -18,15 +19,17 @@ const RECEIPT_TTL: Duration = Duration::from_secs(10 * 60);
 /// A way to recognise a repeated call.
 #[derive(Clone, Copy, PartialEq)]
 enum Match {
-    /// The bridge sent the same `Conclave-Call` header.
+    /// The bridge (the editor's local MCP server) sent the same `Conclave-Call` header as in an earlier call.
     CallId,
-    /// The agent passed the same `key`.
+    /// The agent passed the same idempotency key in the argument `key`.
     Key,
-    /// The agent used the same words, and has neither sent nor been given anything since. Models rarely pass a key.
+    /// The call has the same tool and arguments as the agent's last `send` or `add_task`, and the agent has received no
+    /// message since. This match is needed because language models rarely pass a `key`.
     Words,
 }
 
-/// The receipts that one call looks for and writes.
+/// The receipts that one call looks up and writes. A receipt stores a call's answer, so that a repeated call returns
+/// the same answer without a second effect.
 pub(crate) struct Receipts {
     /// Digest of the tool's name and arguments.
     words: String,
@@ -44,8 +47,8 @@ impl Receipts {
         Receipts { words: digest(&[tool, &arguments.to_string()]), keys }
     }
 
-    /// Returns the answer of an earlier call that this one repeats. If there is none, makes the transaction depend on
-    /// that.
+    /// Returns the stored answer if this call repeats an earlier call. Otherwise adds conditions to `transaction`, so
+    /// that it fails if another call stores such an answer in the meantime.
     pub async fn find(&self, actor: &Actor, transaction: &mut Transaction) -> Result<Option<Answer>> {
         let found = try_join_all(self.keys.iter().map(|(_, key)| actor.meshwork.room.get::<Receipt>(key))).await?;
         let given = actor.meshwork.read(|board| board.given(&actor.agent));
@@ -59,7 +62,8 @@ impl Receipts {
             if let Some(name) = envelope {
                 let meshwork = &actor.meshwork;
                 meshwork.mirror.barrier(&meshwork.room).await?;
-                // A message that has left the history has no id any more. The receipt's revision sorts in its place.
+                // The message's id is unknown once the message has been dropped from the history. Return the revision
+                // of the stored receipt instead, which sorts in the same position among other ids.
                 answer.insert(
                     "id".into(),
                     json!(meshwork.read(|board| board.letter_id(&name)).unwrap_or(stored.revision)),
@@ -73,7 +77,8 @@ impl Receipts {
         Ok(None)
     }
 
-    /// Plans to store the answer. `lacks_id` says that the answer still needs the id of the transaction's message.
+    /// Adds writes to `transaction` that store `answer` for repetitions of the call. `lacks_id` is true if the answer
+    /// must later get the id of the message that the transaction stores.
     pub fn store(&self, actor: &Actor, answer: &Answer, lacks_id: bool, transaction: &mut Transaction) {
         let given = actor.meshwork.read(|board| board.given(&actor.agent));
         for (_, key) in &self.keys {

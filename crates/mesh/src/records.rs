@@ -1,11 +1,13 @@
-//! Defines everything that a meshwork stores in its room's key-value state. Values are JSON, except on the scratchpad.
+//! Defines everything that a meshwork (a team of agents) stores in its room's key-value state. Values are JSON, except
+//! for scratchpad entries, which are plain text.
 //!
 //! Users keep these records across upgrades. A key or field must never be renamed, and a new field must be optional.
 //!
 //! Keys below [`BOARD`] hold small records, which gateways copy into memory. Other keys are read when needed.
 //!
 //! A message's id is the revision at which it was posted to the room's log. That revision is unknown until the commit
-//! is applied. A record of the same commit therefore stores an `offset`: the id is the record's revision minus `offset`.
+//! is applied. A record that is written in the same commit as the message therefore stores an `offset` instead of the
+//! id: the id is the record's revision minus `offset`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -14,7 +16,8 @@ use serde_json::{Map, Value};
 pub(crate) const BOARD: &str = "board/";
 /// Key of the [`Identity`] record.
 pub(crate) const IDENTITY: &str = "board/identity/meshwork";
-/// Annotation of a meshwork's room. Its value is the owner's name.
+/// Key of the annotation that marks a room as a meshwork (a team of agents). The annotation's value is the owner's
+/// name.
 pub(crate) const ANNOTATION: &str = "mesh";
 /// Recipient of a broadcast.
 pub(crate) const EVERYBODY: &str = "*";
@@ -31,18 +34,21 @@ macro_rules! keys {
 }
 
 keys! {
-    /// `Agent`, by its name.
+    /// The `Agent` record, keyed by the agent's name.
     agent "board/agents/";
-    /// `Live`, by agent. Expires unless the window renews it.
+    /// One `Live` record per agent, which names the window (running editor) that acts as the agent. Expires unless the
+    /// window renews it.
     live "board/live/";
-    /// The id of a window that its user has freed for another editor, by agent. That window cannot take the lease again
-    /// until this record expires, except by `take_over`.
+    /// For each agent, the id of a window (running editor) whose user has released the agent for another editor. Until
+    /// this record expires, that window can act as the agent again only with `take_over`.
     dismissed "board/dismissed/";
-    /// A random text that the agent's claimed tasks refer to, by agent. When it expires, these tasks are open again.
+    /// For each agent, a random id that is also stored in every task that the agent has claimed. When this record
+    /// expires, those tasks are open again.
     claims "board/claims/";
-    /// The id of the window that last called a tool other than `wait`, by agent. Written at most once a minute.
+    /// Key, one per agent, of the id of the editor window that last called a tool other than `wait`. Written at most
+    /// once a minute.
     activity "board/activity/";
-    /// The text of the last report, by agent.
+    /// The text of each agent's last report, keyed by agent.
     report "board/reports/";
     /// `Wait`, by agent.
     wait "board/waits/";
@@ -50,31 +56,33 @@ keys! {
     inbox "board/inboxes/";
     /// `Envelope`, by a random id.
     envelope "board/envelopes/";
-    /// `Assignment`, by the id of a task that is not closed.
+    /// The `Assignment` record of each task that is not closed, keyed by task id.
     assignment "board/assignments/";
-    /// `Member`, by the number of the guest's room key.
+    /// The `Member` record of a guest, keyed by the number of the guest's room key.
     member "board/members/";
-    /// The `Identity::id` of a meshwork that this one wants a link with, by that meshwork's name.
+    /// A link that this meshwork wants with another meshwork. The key ends with the other meshwork's name, and the
+    /// value is its `Identity::id`.
     link "board/links/";
-    /// A number: `agents`, `tasks`, `pad`, `notes/AGENT` or `received/MESHWORK-ID`.
+    /// A counter. Its name is one of `agents`, `tasks`, `pad`, `notes/AGENT` and `received/MESHWORK-ID`.
     counter "board/counters/";
-    /// `Message`, by the random id of its envelope.
+    /// Key of a `Message` record. The key ends with the random id of the message's `Envelope` record.
     message "messages/";
     /// `Outgoing`, by `TARGET-MESHWORK-ID/RANDOM-ID`.
     outgoing "outbox/";
     /// `Task`, by its id.
     task "tasks/";
-    /// `Assignment` of a closed task, by `STATE/DESCENDING-NUMBER/TASK`.
+    /// `Assignment` of a closed task. The rest of the key is `STATE/DESCENDING-NUMBER/TASK`.
     closed "closed/";
     /// The text of a launch prompt, by agent.
     prompt "prompts/";
     /// The text of a note, by `AGENT/KEY`.
     note "memory/";
-    /// The plain text of a scratchpad entry, by its key. The header `by` names the author.
+    /// The plain text of a scratchpad entry, by its key. The entry's `by` header names the author.
     pad "pad/";
-    /// `Invite`, by the number of its room key.
+    /// An `Invite` record, keyed by the number of the room key that the invite is exchanged for.
     invite "invites/";
-    /// `Receipt`, by `AGENT/last` or `AGENT/DIGEST`.
+    /// `Receipt`, the stored answer of a tool call. The key ends in `AGENT/DIGEST`, where the digest covers the tool
+    /// and the call's id or `key`. For the agent's latest `send` or `add_task`, there is also the key `AGENT/last`.
     receipt "receipts/";
 }
 
@@ -82,7 +90,7 @@ keys! {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub owner: String,
-    /// Random. Tells the meshwork from an earlier one of the same name.
+    /// Random id, which distinguishes this meshwork from an earlier one with the same name.
     pub id: String,
 }
 
@@ -91,14 +99,14 @@ pub(crate) struct Agent {
     pub role: String,
 }
 
-/// The window that speaks for an agent.
+/// Record of the editor window that currently acts as an agent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Live {
-    /// Digest of the window's name and its caller.
+    /// Id of the editor window: a hash of the window's name and the authenticated caller.
     pub window: String,
     /// The editor's name.
     pub client: String,
-    /// The member that the window belongs to, if it is a guest's.
+    /// Id of the guest's member record, if the window belongs to a guest.
     pub member: Option<String>,
 }
 
@@ -111,13 +119,15 @@ pub(crate) struct Wait {
     pub request: String,
 }
 
-/// An agent's progress through its messages. Each number is the highest id of a message with that property.
+/// An agent's progress through its messages. Each number is the highest message id that has reached the field's stage,
+/// such as given to the agent or confirmed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inbox {
     pub confirmed: u64,
-    /// Given to any window.
+    /// Highest id of a message that was delivered to any of the agent's editor windows.
     pub given: u64,
-    /// The window that `given_once` and `given_twice` refer to.
+    /// The window (running editor) whose deliveries `given_once` and `given_twice` track. Both restart at 0 for another
+    /// window.
     pub window: String,
     pub given_once: u64,
     pub given_twice: u64,
@@ -126,7 +136,7 @@ pub(crate) struct Inbox {
 /// The part of a message that decides who gets it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// An agent, `MESHWORK/AGENT`, or `@owner`.
+    /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of a linked meshwork, or `@owner`.
     pub from: String,
     /// An agent, `MESHWORK/AGENT`, or [`EVERYBODY`].
     pub to: String,
@@ -157,7 +167,8 @@ pub(crate) enum MessageKind {
     Notice,
 }
 
-/// A message that awaits delivery to a linked meshwork, written as its recipient will see it.
+/// A message that awaits delivery to a linked meshwork. The message is stored in the form in which its recipient will
+/// see it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Outgoing {
     /// The `Identity::id` of the sending meshwork.
@@ -179,16 +190,18 @@ pub(crate) struct Task {
     pub assignment: Assignment,
 }
 
-/// The part of a task that decides who may work on it.
+/// The fields of a task that determine which agent may work on it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Assignment {
-    /// The last state that was written. A claim ends without a write; see `Board::state_of`.
+    /// The last state that was written. A stored `Claimed` may be outdated, because an agent's claim on a task can
+    /// expire without a write to this record. `Board::state_of` returns the current state.
     pub state: TaskState,
     pub priority: u8,
     pub assignee: Option<String>,
     /// The agent that claimed the task last.
     pub holder: Option<String>,
-    /// The value of the holder's `claims` record at the time of the claim.
+    /// The random text that the holder's `claims` record contained when the task was claimed. The claim is valid only
+    /// while that record still contains this text.
     pub claim: Option<String>,
     /// Number of claims so far.
     pub attempt: u32,
@@ -203,7 +216,7 @@ pub(crate) enum TaskState {
     Failed,
 }
 
-/// A guest. Expires together with the guest's key.
+/// A guest who was invited to run one agent. The record expires together with the guest's key.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Member {
     pub display_name: String,
@@ -215,7 +228,7 @@ pub(crate) struct Invite {
     pub agent: String,
     pub role: String,
     pub state: InviteState,
-    /// The end of the invite, in seconds since 1970.
+    /// Time at which the invite expires, in seconds since 1970.
     pub expires: i64,
     /// Lifetime of the guest's key; none if the key does not expire.
     pub key_days: Option<u64>,
@@ -229,14 +242,15 @@ pub(crate) enum InviteState {
     Revoked,
 }
 
-/// The answer of a call, kept for a repetition of that call.
+/// The stored answer of a call. It is returned again if the client repeats the call.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Receipt {
     /// Digest of the tool's name and arguments.
     pub words: String,
-    /// The caller's `Inbox::given` at the time of the call.
+    /// Position up to which the calling agent had been given its messages at the time of the call (`Inbox::given`).
     pub given: u64,
-    /// Set if the answer lacks the `id` of the message that the call sent: the name of that message's envelope.
+    /// Name of the `Envelope` record of the message that the call sent. Set only if `answer` lacks the message's `id`.
+    /// A repeated call uses the name to look up that `id`.
     pub envelope: Option<String>,
     pub answer: Map<String, Value>,
 }

@@ -1,4 +1,4 @@
-//! Reads the records of one room, with the edge's own token.
+//! Reads the records of one room. The reads use this service's own token, not the caller's credential.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -24,7 +24,7 @@ pub(crate) struct Room {
     pub name: Arc<str>,
 }
 
-/// A record with the facts that the room keeps about it.
+/// A record's value, together with the revisions and times of the state entry that stores it.
 #[derive(Debug, Clone)]
 pub(crate) struct Stored<T> {
     pub value: T,
@@ -36,7 +36,7 @@ pub(crate) struct Stored<T> {
 }
 
 impl<T: DeserializeOwned> Stored<T> {
-    /// Returns `None` if the entry's value is not such a record.
+    /// Decodes the entry's JSON value as a `T`. Returns `None` if the value is not a valid `T`.
     pub fn decode(entry: &Entry) -> Option<Stored<T>> {
         Some(Stored {
             value: serde_json::from_slice(&entry.value).ok()?,
@@ -55,7 +55,8 @@ impl<T> Stored<T> {
     }
 }
 
-/// Returns the revision that a condition needs: 0 stands for an absent record.
+/// Returns the record's revision, or 0 if the record is absent. A transaction's condition on the record expects this
+/// value.
 pub(crate) fn revision_of<T>(record: Option<&Stored<T>>) -> u64 {
     record.map_or(0, |record| record.revision)
 }

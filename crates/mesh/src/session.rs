@@ -1,4 +1,5 @@
-//! Serves the requests of one MCP client: finds its agent and window, and runs its tools. Lives for one HTTP request.
+//! Serves an MCP client's request: identifies the client's agent and editor window, and runs the requested tool. The
+//! state in this module lasts for only one HTTP request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::records::{Live, key};
 use crate::shared::Shared;
 use crate::tools::{self, Answer, Arguments};
 
-/// Size to which a role is cut in the instructions, which editors cut at 2 KB.
+/// Maximum size of an agent's role description in the MCP server's instructions. The role must be short, because
+/// editors truncate the instructions at 2 KB.
 const INSTRUCTED_ROLE_BYTES: usize = 600;
 const AGENT_INSTRUCTIONS: &str = "\
 You are one agent of a team; the others are in other editors. Begin with meshcode_whoami, meshcode_recall, \
@@ -62,7 +64,8 @@ pub(crate) struct Session {
 impl Session {
     pub async fn open(shared: Arc<Shared>, opening: Opening) -> Result<Session> {
         let Opening { key, mesh, agent, window, client, hold } = opening;
-        // Calls without a window's name count as one window for each key.
+        // If the call names no window, derive the name from the caller's key. All such calls with the same key then
+        // count as one window.
         let window = if window.is_empty() { digest(&[&key]) } else { window };
         let caller = Arc::new(Caller::authenticate(shared, key).await?);
         let Some(mesh) = mesh.or_else(|| caller.only.clone().filter(|_| caller.is_guest())) else {
@@ -71,12 +74,14 @@ impl Session {
                 Some(_) => Err(Error::invalid("mesh", "is missing; the address needs ?mesh=M&agent=A")),
             };
         };
-        // The id depends on the caller, so a caller cannot pose as another's window by guessing its name.
+        // Derive the window's id from both the caller and the window's name. A caller that guesses the name of another
+        // caller's window then still gets a different id.
         let member = caller.member.clone();
         let window = digest(&[&caller.name, member.as_deref().unwrap_or_default(), &window]);
         match Actor::new(caller.clone(), &mesh, agent.as_deref(), Some(Live { window, client, member })).await {
             Ok(actor) => Ok(Session { caller, actor: Some(Arc::new(actor)), hold }),
-            // The status 404 would tell an MCP client that its session has ended.
+            // Report an unknown meshwork or agent as `Forbidden`, because an MCP client takes the status 404 to mean
+            // that its session has ended.
             Err(mut error) if matches!(error.code, Code::MeshworkUnknown | Code::AgentUnknown) => {
                 error.code = Code::Forbidden;
                 Err(error)
@@ -89,7 +94,7 @@ impl Session {
         self.caller.is_guest()
     }
 
-    /// Returns the text that tells a model who it is and how to work.
+    /// Returns the instructions for the AI model: which agent it is, and how it should work.
     pub fn instructions(&self) -> String {
         let Some(actor) = &self.actor else { return ACCOUNT_INSTRUCTIONS.to_owned() };
         let Actor { meshwork, agent, .. } = &**actor;
@@ -119,7 +124,8 @@ impl Session {
         answer
     }
 
-    /// Ends the window's wait if it has this JSON-RPC id. The wait may be at another gateway.
+    /// Cancels this editor window's pending `wait` call if its JSON-RPC id is `request`. The call may be running at
+    /// another gateway.
     pub async fn cancel(&self, request: &str) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let cancelled = actor.meshwork.change_board(|board, transaction| {
@@ -135,7 +141,7 @@ impl Session {
         cancelled.await
     }
 
-    /// Renews the window's lease if the window is live.
+    /// Renews this editor window's lease on the agent, if the window holds that lease.
     pub async fn keep_alive(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let renewed = actor.meshwork.change_board(|board, transaction| match actor.own_lease(board) {
@@ -145,7 +151,8 @@ impl Session {
         renewed.await
     }
 
-    /// Frees the agent for another window, if this window is live.
+    /// Releases this editor window's lease on the agent, so that another window can act as the agent. Does nothing if
+    /// this window does not hold the lease.
     pub async fn close(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let closed = actor.meshwork.change_board(|board, transaction| {

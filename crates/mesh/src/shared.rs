@@ -1,4 +1,5 @@
-//! Holds what all requests of one gateway's edge share, and makes the edge's calls to the gateway.
+//! Holds the state that all requests to one gateway's MCP server share, and makes that server's gRPC calls to the
+//! gateway.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,15 +19,20 @@ use crate::error::{Error, Result};
 use crate::mirror::Mirrors;
 use crate::{Credentials, Options};
 
-/// Number of connections to the gateway. Each carries up to 4,096 streams, and each mirror needs one stream.
+/// Number of connections to the gateway. Each carries up to 4,096 streams. Each meshwork that is cached in memory needs
+/// one stream to watch its room.
 const CONNECTIONS: usize = 16;
-/// Maximum number of concurrent calls to the gateway. Leaves most of the gateway's own limit to other clients.
+/// Maximum number of concurrent calls to the gateway. The gateway limits concurrent calls too, and this number leaves
+/// most of that capacity to other clients.
 const MAX_CALLS: usize = 512;
-/// Time after which a call stops counting against `MAX_CALLS`. Calls to a shard without a leader must not block others.
+/// Time after which an unanswered call stops counting against `MAX_CALLS`. Otherwise, calls that wait for a shard
+/// without a leader could use up the limit and block all other calls.
 const COUNTED_FOR: Duration = Duration::from_millis(500);
-/// Time limit of one call, including the time that it queues. The gateway itself retries for 10 s.
+/// Time limit of one call to the gateway, including the wait for a free slot under `MAX_CALLS`. The limit exceeds the
+/// 10 s for which the gateway itself retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time after its last sign of life at which a window stops being live, unless claims end sooner.
+/// Time without a sign of life after which a window (running editor) stops acting as its agent. If `claim_ttl` is
+/// shorter, that time applies instead.
 const WINDOW_TTL: Duration = Duration::from_secs(5 * 60);
 
 pub(crate) struct Shared {
@@ -61,7 +67,8 @@ impl Shared {
         }
     }
 
-    /// Returns the time for which a window stays live without a sign of life.
+    /// Returns how long an agent's editor window stays live (keeps the right to act as the agent) after its last sign
+    /// of life.
     pub fn window_ttl(&self) -> Duration {
         self.options.claim_ttl.min(WINDOW_TTL)
     }
@@ -71,7 +78,7 @@ impl Shared {
         self.waits.clone().try_acquire_owned().map_err(|_| Error::unavailable("too many calls wait at this gateway"))
     }
 
-    /// Returns the edge's own token for a project.
+    /// Returns the token with which this service itself accesses a project's rooms.
     pub fn token(&self, project: &str) -> std::result::Result<String, ClientError> {
         self.credentials.token(project).ok_or_else(|| Status::unavailable("the cluster's keys are unknown").into())
     }
@@ -92,8 +99,8 @@ impl Shared {
             drop(permit);
             call.await
         };
-        // The caller may be a response body, which is not polled while its client does not read. A task of its own
-        // keeps such a call from holding its permit.
+        // Run the call in its own task. The caller may be a response body, which is not polled while its client does
+        // not read. If the call stalled together with that body, it would never release its permit.
         match AbortOnDropHandle::new(tokio::spawn(timeout(CALL_TIMEOUT, call))).await {
             Ok(Ok(answer)) => answer,
             _ => Err(Status::unavailable("the cluster did not answer in time").into()),

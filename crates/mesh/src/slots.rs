@@ -1,4 +1,5 @@
-//! Lets many timers fire together. Waking a thread for each timer alone would cost more than the work that follows.
+//! Rounds timer deadlines up to shared time slots, so that many timers fire together. Waking a thread for each timer
+//! separately would cost more than the work that the timer starts.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -6,10 +7,10 @@ use std::time::Duration;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 const SLOT: Duration = Duration::from_millis(250);
-/// Shortest pause that is rounded. Rounding would lengthen a shorter one noticeably.
+/// Shortest pause whose end is rounded up to a `SLOT` boundary. Rounding would noticeably lengthen a shorter pause.
 const MIN_ROUNDED: Duration = Duration::from_secs(5);
 
-/// Rounds a time up to the start of a slot.
+/// Rounds a time up to the next boundary between two `SLOT` intervals.
 pub(crate) fn next_slot(time: Instant) -> Instant {
     static FIRST_SLOT: LazyLock<Instant> = LazyLock::new(Instant::now);
     let into_slot = time.saturating_duration_since(*FIRST_SLOT).as_nanos() % SLOT.as_nanos();

@@ -1,4 +1,6 @@
-//! Runs the tools. Each tool that writes plans a transaction; this module adds the window's guard and the receipts.
+//! Runs the MCP tools. Each tool that writes plans a transaction. This module adds the condition that the calling
+//! editor window is the agent's live one. It also stores the call's answer (a receipt), so that a resent call takes
+//! effect only once.
 
 mod arguments;
 pub(crate) mod manage;
@@ -42,7 +44,7 @@ pub(crate) fn cut_to_fit<T: Serialize>(items: &mut Vec<T>) {
     items.truncate(count);
 }
 
-/// Runs a tool for an account that names no agent.
+/// Runs a tool for a caller that has connected with an account's key, but without naming an agent.
 pub(crate) async fn call_as_account(caller: &Caller, tool: &str, arguments: &Arguments) -> Result<Answer> {
     match tool {
         "whoami" => Ok(fields(json!({"live": false, "account": caller.kind()}))),
@@ -74,7 +76,8 @@ pub(crate) async fn call_as_agent(
     Ok(answer)
 }
 
-/// Runs a tool that reads, or that may write to another meshwork.
+/// Runs a tool that only reads, or that may write to another meshwork. First checks, in a separate transaction, that
+/// the calling window may act as the agent.
 async fn call_after_guard(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     let turn = actor.seat.turn.lock().await;
     actor.meshwork.change_board(|board, transaction| actor.guard_work(board, transaction)).await?;
@@ -89,7 +92,7 @@ async fn call_after_guard(actor: &Actor, tool: &str, arguments: &Arguments) -> R
     }
 }
 
-/// Runs a tool whose whole effect is one commit in the agent's meshwork.
+/// Runs an MCP tool whose only effect is one commit in the room of the agent's team (its meshwork).
 async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option<&str>) -> Result<Answer> {
     let meshwork = &actor.meshwork;
     let receipts = Receipts::new(&actor.agent, tool, arguments, call_id);

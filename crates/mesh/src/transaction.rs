@@ -14,25 +14,28 @@ use crate::error::Result;
 use crate::records::BOARD;
 use crate::room::Room;
 
-/// The writes are applied in this order: the post, the puts, the deletions.
+/// The conditions and writes of one commit. The writes are applied in this order: the posted message, the puts, the
+/// deletions.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
-    /// Number of puts that were made by `put_after_post`. They come first.
+    /// Number of puts that `put_after_post` added. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
-    /// The name of the envelope of the message that the transaction stores.
+    /// Name of the message that this transaction stores, if any. The name is the last part of the keys of the message
+    /// and of its envelope.
     pub envelope_name: Option<String>,
 }
 
 /// The result of a transaction that was applied.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Committed {
-    /// The revision of the post, if the transaction had one.
+    /// The revision of the message that the transaction posted, if it posted one.
     pub posted: Option<u64>,
-    /// The revision of the last change to the board, or 0.
+    /// Revision of the transaction's last change to the board (the records that gateways copy into memory). 0 if the
+    /// transaction changed none of them.
     pub board_revision: u64,
 }
 
@@ -66,8 +69,9 @@ impl Transaction {
         self.post = Some(NewMessage { r#type: kind.into(), body: body.into(), content_type, ..Default::default() });
     }
 
-    /// Writes a record that needs its distance from the post, in revisions. The key must be new: a put over an expired
-    /// entry takes two revisions.
+    /// Writes a record that refers to the message which this transaction posts. `record` is called with the number of
+    /// revisions from the post to this write. The key must be new: a put over an expired entry takes two revisions,
+    /// which would make that number wrong.
     pub fn put_after_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
         self.put(key, &record(self.puts_after_post as u64 + 1));
         self.puts[self.puts_after_post..].rotate_right(1);
@@ -78,7 +82,8 @@ impl Transaction {
         usize::from(self.post.is_some()) + self.puts.len() + self.deletions.len()
     }
 
-    /// Commits the transaction. Returns `None` if a condition does not hold. Without writes, nothing is checked.
+    /// Commits the transaction. Returns `None` if a condition does not hold. A transaction without writes succeeds at
+    /// once, and its conditions are not checked.
     pub async fn commit(self, room: &Room) -> Result<Option<Committed>> {
         if self.write_count() == 0 {
             return Ok(Some(Committed::default()));
@@ -92,7 +97,7 @@ impl Transaction {
         }
     }
 
-    /// Returns the request, and for each of its writes whether it is for a key of the board.
+    /// Returns the request, and one flag per write. A flag is true if the write changes a key under the `BOARD` prefix.
     fn into_request(self, parent: String) -> (CommitRequest, Vec<bool>) {
         let is_board = |name: &str| name.strip_prefix("state/").is_some_and(|key| key.starts_with(BOARD));
         let post = |message| Write::PostMessage(PostMessageRequest { message: Some(message), ..Default::default() });

@@ -1,4 +1,5 @@
-//! Does a mirrored meshwork's periodic work: renews leases, fetches messages from linked meshworks, and logs calls.
+//! Does the periodic work for a team of agents (a meshwork) that this gateway has in memory: renews leases, fetches
+//! messages from linked meshworks, and logs calls.
 //!
 //! A failure needs no handling here, because the next round does the same work again.
 
@@ -20,13 +21,16 @@ use crate::room::Room;
 use crate::slots::pause;
 use crate::transaction::{Transaction, to_json};
 
-/// Maximum number of leases that one commit renews. Each needs two of a commit's 128 writes.
+/// Maximum number of leases that one commit renews. A commit may have 128 writes, and each renewal needs up to two: one
+/// for the lease and one for the agent's task claims.
 const RENEWALS_PER_COMMIT: usize = 50;
-/// Time between two looks at the outboxes of linked meshworks. Matters only if a sender's gateway failed.
+/// Interval at which a gateway checks linked meshworks for messages that they have not delivered to this one. The check
+/// matters only if a sender's gateway failed.
 const FETCH_INTERVAL: Duration = Duration::from_secs(5);
-/// Time for which calls are collected into one log message.
+/// Interval at which the calls collected so far are written to the room's log as one message.
 const CALL_LOG_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of calls in one log message. Further calls are not logged.
+/// Maximum number of tool calls that one message in the room's log records. Further calls in the same interval are not
+/// logged.
 const MAX_LOGGED_CALLS: usize = 1_000;
 
 /// The calls that were not yet written to the room's log. Arguments and results are never logged.
@@ -52,18 +56,20 @@ pub(crate) async fn run(room: &Room, mirror: &Arc<Mirror>) {
     tokio::join!(renew_leases(room, mirror), fetch_from_links(room, mirror), log_calls(room, mirror));
 }
 
-/// Keeps the windows live that wait at this gateway.
+/// Renews the lease of each editor that has a `wait` call blocked at this gateway, so that the editor keeps acting as
+/// its agent.
 async fn renew_leases(room: &Room, mirror: &Mirror) {
     let interval = room.shared.window_ttl() / RENEWALS_PER_LEASE;
     loop {
-        // Leases age with time, so only a timer can tell when they are due.
+        // Poll on a timer, because no event signals that a lease is due for renewal.
         pause(interval / 2).await;
         let agents = mirror.agents_where(|seat| seat.waits.load(Ordering::Relaxed) > 0);
         for agents in agents.chunks(RENEWALS_PER_COMMIT) {
             let mut transaction = Transaction::default();
             mirror.read(|board| {
                 let leases = || agents.iter().filter_map(|agent| Some((agent, board.live.get(agent)?)));
-                // Renew all leases once the oldest is due, so that from then on they share their commits.
+                // Renew all leases as soon as the oldest is due. They then become due together, and one commit renews
+                // them all.
                 if leases().any(|(_, lease)| lease.age() >= 2 * interval) {
                     for (agent, lease) in leases() {
                         grant_lease(&room.shared, board, agent, &lease.value, &mut transaction);
@@ -82,7 +88,8 @@ async fn fetch_from_links(room: &Room, mirror: &Arc<Mirror>) {
             let target = Meshwork { room: room.clone(), mirror: mirror.clone() };
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }
-        // A gateway that dies tells nobody about the messages that it left in an outbox.
+        // Poll the outboxes periodically. If a sender's gateway dies before it delivers a message, nothing else
+        // announces that the message is waiting.
         pause(FETCH_INTERVAL).await;
     }
 }
@@ -90,7 +97,8 @@ async fn fetch_from_links(room: &Room, mirror: &Arc<Mirror>) {
 async fn log_calls(room: &Room, mirror: &Mirror) {
     loop {
         mirror.calls.added.notified().await;
-        // Collect calls, so that reading tools do not cost a commit each.
+        // Collect tool calls for a while and log them together. Otherwise each call of a read-only tool would need a
+        // commit just to be logged.
         sleep(CALL_LOG_INTERVAL).await;
         let calls = std::mem::take(&mut *mirror.calls.calls.lock());
         if !calls.is_empty() {

@@ -1,4 +1,4 @@
-//! Reads HTTP requests and builds HTTP responses for all paths of the edge.
+//! Reads HTTP requests and builds HTTP responses for all URL paths that this crate serves.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -22,9 +22,9 @@ pub(crate) type Body = tonic::body::Body;
 const MAX_BODY_BYTES: usize = 1 << 20;
 /// Time in which a client must have sent the whole body of its request.
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Most bytes of a refused body that are still read before the refusal is sent.
+/// Maximum number of bytes of a refused request body that the gateway reads and discards before it sends the refusal.
 const MAX_DISCARDED_BYTES: usize = 16 << 20;
-/// Longest time for which a refused body is still read.
+/// Maximum time for reading and discarding the body of a refused request, before the refusal is sent.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Length of the longest DNS name with a port.
 const MAX_AUTHORITY_BYTES: usize = 259;
@@ -43,7 +43,7 @@ pub(crate) fn json(status: StatusCode, value: &Value) -> Response<Body> {
 pub(crate) fn error(error: &Error) -> Response<Body> {
     let mut response = json(error.status(), &Value::Object(error.to_json()));
     let (name, value) = match error.status() {
-        // Any further parameter makes editors start an OAuth login, which does not exist.
+        // Send only `realm`. Any further parameter makes editors start an OAuth login, which Conclave does not offer.
         StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, r#"Bearer realm="conclave""#),
         StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
         _ => return response,
@@ -58,7 +58,7 @@ pub(crate) fn event_stream(events: impl Stream<Item = Bytes> + Send + 'static) -
     let mut response = Response::new(Body::new(StreamBody::new(frames)));
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
-    // These two headers keep proxies from compressing or collecting the events.
+    // These two headers keep proxies from compressing or buffering the events.
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache, no-transform"));
     headers.insert("x-accel-buffering", HeaderValue::from_static("no"));
     response
@@ -119,7 +119,7 @@ fn has_authority(origin: &Uri, own: &Authority) -> bool {
 
 /// Returns the address under which the client reached this gateway, such as `https://host:port`.
 pub(crate) fn base_url(request: &Parts, tls: bool) -> String {
-    // Each proxy appends to the header, so the first value is the client's.
+    // Each proxy appends a value to the header, so the first value is the scheme that the client used.
     let forwarded = request.headers.get("x-forwarded-proto").and_then(|value| value.to_str().ok()?.split(',').next());
     let secure = tls || forwarded.is_some_and(|scheme| scheme.trim().eq_ignore_ascii_case("https"));
     let authority = own_authority(request);

@@ -15,7 +15,7 @@ use crate::{Caller, Coalescing, Connection};
 pub enum Incoming {
     /// Connections from TCP listeners, with Nagle's algorithm disabled.
     System(SelectAll<TcpIncoming>),
-    /// Connections of a TLS port whose handshake is complete. The port may also accept plain text.
+    /// Connections on a TLS port, each yielded once its handshake is complete. The port may also accept plain text.
     Tls(BoxStream<'static, io::Result<Accepted>>),
     Other(BoxStream<'static, io::Result<Box<dyn Connection>>>),
 }

@@ -4,12 +4,13 @@
 //! stream has a frame. A connection that carries hundreds of streams would therefore make one system call per message,
 //! and that call costs more than handling the message.
 //!
-//! Here a flush only schedules the write. The write happens once the other ready tasks have run and added their frames.
-//! No timer is involved, so a process with nothing else to do writes at once. A connection on which the delay collects
-//! nothing mostly skips it.
+//! In this module, a flush only schedules the write. The write happens once the other ready tasks have run and added
+//! their frames. No timer is involved, so a process with nothing else to do writes at once. If delaying a write
+//! collects no further frames, the connection sends its next few writes without delay.
 //!
-//! The scheduled write relies on the connection's task, which must flush or read whenever it is woken, and shut the
-//! connection down at the end. HTTP/2 connections do that. Any other protocol is passed through unchanged.
+//! The scheduled write happens only if the connection's task flushes or reads whenever it is woken, and shuts the
+//! connection down at the end. The tasks of HTTP/2 connections do both. Writes of any other protocol are therefore
+//! passed through without delay.
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -25,7 +26,8 @@ const HTTP2_START: &[u8] = b"PRI * HTTP/2.0";
 /// Size from which a write is not buffered, because copying it would cost about as much as a system call.
 const LARGE_WRITE_BYTES: usize = 16 << 10;
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
-/// Maximum number of writes that are not buffered after a delay has collected no second write.
+/// Limit of the backoff from buffering. If a buffered write was not joined by a second write, the next few writes skip
+/// the buffer. Their number roughly doubles each time, up to this limit.
 const MAX_UNBUFFERED_WRITES: u32 = 32;
 
 /// A connection that combines small writes if it carries HTTP/2.
@@ -45,7 +47,8 @@ pub struct Coalescing<T> {
     due: Arc<Due>,
     /// Number of upcoming writes that are not buffered.
     unbuffered_writes: u32,
-    /// Value that `unbuffered_writes` got after the last delay.
+    /// Number of writes that skip the buffer after a delayed flush has collected only one write. Roughly doubles each
+    /// time that happens, and returns to 0 when a flush combines several writes.
     backoff: u32,
 }
 
@@ -127,7 +130,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncRead for Coalescing<T> {
         if this.is_http2.is_none() && into.filled().len() > before {
             this.is_http2 = Some(into.filled()[before..].starts_with(HTTP2_START));
         }
-        // Leave a write error to the next flush, so that the caller still gets what the peer has sent.
+        // Ignore a write error here, so that the caller still gets the data that the peer has sent. The next flush
+        // reports the error.
         let _ = this.poll_write_buffer_if_due(cx);
         if this.is_flush_needed {
             let _ = this.poll_flush_inner(cx);

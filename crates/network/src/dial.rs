@@ -67,8 +67,8 @@ impl Network {
     /// Like [`Network::connect_lazy`], for a connection that carries many small messages of concurrent streams. The
     /// connection [combines](Coalescing) small writes. The endpoint's TCP settings have no effect.
     ///
-    /// `endpoint` must have no connect timeout of its own. tonic does not report that timeout as a `ConnectError` if the
-    /// connector is not its own, so the caller could not tell that its request was never sent.
+    /// Do not set a connect timeout on `endpoint`. With a custom connector like this one, tonic does not report the
+    /// endpoint's timeout as a `ConnectError`. The caller then could not tell that its request was never sent.
     pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint, connect_timeout: Duration) -> Channel {
         match self {
             Network::System => {

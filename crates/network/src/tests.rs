@@ -14,7 +14,7 @@ use tonic_health::pb::{HealthCheckRequest, health_check_response::ServingStatus}
 
 use crate::{Connection, Dial, Dialing, Incoming, Network};
 
-/// Connections that wait to be accepted.
+/// Maximum number of connections that can wait to be accepted.
 const CONNECTIONS: usize = 16;
 
 /// An in-process network with one listening address. Connections to any other address are refused.

@@ -14,7 +14,8 @@ pub struct WarningLimit {
 }
 
 impl WarningLimit {
-    /// True if the caller may log a warning now. Counts that warning.
+    /// True if the caller may log a warning now. A true result starts a new interval in which further warnings are
+    /// suppressed.
     pub fn allows_warning(&self) -> bool {
         let mut last_warning = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         let is_allowed = last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);

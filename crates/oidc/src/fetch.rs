@@ -19,7 +19,7 @@ use tokio::sync::OnceCell;
 use crate::key_set::{KeySet, KeySetJson};
 use crate::url::{URL_RULE, is_https, parse_url};
 
-/// Time limit for discovery and keys together.
+/// Total time limit for fetching a provider's discovery document and its keys.
 pub const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of a discovery document or a JWKS. Leaves room for many keys with certificate chains.
 pub const MAX_DOCUMENT_BYTES: usize = 512 << 10;
@@ -30,7 +30,7 @@ type AnyError = Box<dyn Error + Send + Sync>;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct KeySource {
     pub issuer: String,
-    /// Empty if the discovery document has the URL.
+    /// URL of the provider's keys. Empty if the URL is to be read from the provider's discovery document.
     pub jwks_uri: String,
 }
 

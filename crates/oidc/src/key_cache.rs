@@ -27,7 +27,8 @@ pub const MAX_KEY_AGE: Duration = Duration::from_secs(60 * 60);
 pub const MIN_FETCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after which a failed fetch is repeated even if no call asks for a fetch.
 const RETRY_AFTER: Duration = Duration::from_secs(30);
-/// Time without tokens after which a provider's task ends. The cache is not told when a provider is deleted.
+/// The task that fetches a provider's keys ends after this time without a token from that provider. The timeout is
+/// needed because the cache is not told when a provider is deleted.
 const STOP_WHEN_UNUSED_FOR: Duration = Duration::from_secs(60 * 60);
 /// Maximum number of cached providers. A further provider replaces the least recently used one.
 const MAX_PROVIDERS: usize = 1024;
@@ -146,7 +147,8 @@ impl ProviderKeys {
         });
         let mut changes = self.state.subscribe();
         let finished = changes.wait_for(|state| state.finished_fetch >= number);
-        // The time limit matters only if the task ended just before this call.
+        // If the background task that fetches the keys ended just before this call, no fetch will finish. The time
+        // limit covers that case.
         let state = timeout(2 * MIN_FETCH_INTERVAL + FETCH_TIMEOUT, finished).await.ok()?.ok()?;
         Some(state.clone())
     }
@@ -174,7 +176,7 @@ async fn refresh_until_unused(fetcher: Arc<Fetcher>, source: KeySource, state: w
             }
         });
         sleep_until(started + MIN_FETCH_INTERVAL).await;
-        // A request and the timeout both lead to the next fetch.
+        // Start the next fetch when a call requests one, or at `next_fetch` at the latest.
         drop(timeout_at(next_fetch, changes.wait_for(|state| state.requested_fetch > number)).await);
         if state.borrow().last_used.elapsed() >= STOP_WHEN_UNUSED_FOR {
             return;
@@ -188,7 +190,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn full_cache_drops_the_least_recently_used_provider() {
-        // These issuers are not URLs, so the tasks fetch nothing.
+        // These issuers are not URLs, so the cache's background tasks make no network requests.
         let source = |number: usize| KeySource { issuer: number.to_string(), jwks_uri: String::new() };
         let cache = KeyCache::default();
         for number in (0..MAX_PROVIDERS).chain([0, MAX_PROVIDERS]) {

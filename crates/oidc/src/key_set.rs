@@ -26,7 +26,8 @@ pub enum SignatureCheck {
     Valid,
     /// The set has the key that the token names, and the signature is not from that key.
     Invalid,
-    /// The token may be signed by a key that is newer than the set.
+    /// No key of the set signed the token, and the token names no key of the set. The provider may have added the
+    /// signing key after the set was fetched.
     UnknownKey,
 }
 
@@ -37,7 +38,7 @@ pub struct KeySetJson {
 }
 
 impl From<KeySetJson> for KeySet {
-    /// Skips encryption keys, malformed keys and keys of unknown types, as RFC 7517, 5 asks.
+    /// Skips encryption keys, malformed keys and keys of unknown types, as section 5 of RFC 7517 recommends.
     fn from(json: KeySetJson) -> KeySet {
         let keys = json.keys.into_iter().filter_map(|key| serde_json::from_value::<KeyJson>(key).ok()?.into_key());
         KeySet(keys.take(MAX_KEYS).collect())
@@ -106,7 +107,7 @@ impl KeyJson {
         Some(PublicKey { id: self.kid, algorithms, key })
     }
 
-    /// Returns the key and the algorithms of its type.
+    /// Returns the decoded key and the signature algorithms that its key type supports.
     fn decode(&self) -> Option<(DecodingKey, Vec<Algorithm>)> {
         let bytes = |field: &Option<String>| URL_SAFE_NO_PAD.decode(field.as_deref()?.trim_end_matches('=')).ok();
         let curve_point = || DecodingKey::from_ec_components(self.x.as_deref()?, self.y.as_deref()?).ok();
@@ -119,7 +120,7 @@ impl KeyJson {
             ("EC", Some("P-256")) => Some((curve_point()?, vec![ES256])),
             ("EC", Some("P-384")) => Some((curve_point()?, vec![ES384])),
             ("OKP", Some("Ed25519")) => {
-                // The JWT library panics on a shorter key.
+                // Check the length here, because the JWT library panics on an Ed25519 key that is too short.
                 let key = bytes(&self.x).filter(|key| key.len() == ED25519_KEY_BYTES)?;
                 Some((DecodingKey::from_ed_der(&key), vec![EdDSA]))
             }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::token::{JsonObject, as_list};
 
-/// Applies the first rule that matches the token's claims.
+/// Converts a provider's token to Conclave's claims, using the provider's first rule that matches the token.
 pub fn map_claims(
     token: &JsonObject,
     project: &ProjectId,
@@ -34,7 +34,7 @@ fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<Partic
     let claim = if provider.participant_claim.is_empty() { "sub" } else { provider.participant_claim.as_str() };
     let name = find_claim(token, claim).and_then(Value::as_str).filter(|name| !name.is_empty());
     let name = name.ok_or_else(|| invalid(format!("the token needs the participant's name in its claim {claim}")))?;
-    // Some providers write the claim `email_verified` as text.
+    // Some providers write the claim `email_verified` as the string "true" instead of a boolean. `equals` accepts both.
     if claim == "email" && !token.get("email_verified").is_some_and(|verified| equals(verified, "true")) {
         return Err(invalid("the token's email address is not verified: its claim email_verified must be true"));
     }

@@ -15,10 +15,11 @@ const MAX_RULES: usize = 64;
 const MAX_CONDITIONS: usize = 16;
 /// Maximum size of an audience, a claim's name and a condition's value.
 const MAX_TEXT_BYTES: usize = 512;
-/// Leaves at least half of a participant's name to the claim.
+/// Maximum size of `participant_prefix`. A participant's name is this prefix followed by a claim of the token, and the
+/// limit leaves at least half of the maximum name length for the claim.
 const MAX_PREFIX_BYTES: usize = 64;
 
-/// Checks every field except `name`. The error names the field as PutIdentityProviderRequest has it, such as
+/// Checks every field except `name`. The error gives the field's path within PutIdentityProviderRequest, such as
 /// `identity_provider.rules[2].scopes`.
 pub fn check_settings(provider: &IdentityProvider) -> Result<(), ApiError> {
     let field = |name: &str| format!("identity_provider.{name}");

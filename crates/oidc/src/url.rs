@@ -6,7 +6,7 @@ use http::Uri;
 use http::uri::Scheme;
 
 const MAX_URL_BYTES: usize = 2 << 10;
-/// The rule that [`parse_url`] applies, as the end of a sentence that starts with a field's name.
+/// Describes the URLs that [`parse_url`] accepts. Error messages put this text after the name of the invalid field.
 pub const URL_RULE: &str =
     "must be an https URL, or an http URL on loopback, of at most 2048 bytes and without user name or fragment";
 
@@ -18,7 +18,7 @@ pub fn parse_url(text: &str) -> Option<Uri> {
     let url: Uri = text.parse().ok()?;
     let authority = url.authority()?;
     let host = authority.host();
-    // Excludes a user name and a port that is not a number.
+    // Reject a URL that has a user name, or whose port is not a number.
     let is_host_and_port = !authority.as_str().contains('@') && (authority.as_str() == host || url.port().is_some());
     let is_protected = is_https(&url) || (url.scheme() == Some(&Scheme::HTTP) && is_loopback(host));
     (!host.is_empty() && is_host_and_port && is_protected).then_some(url)

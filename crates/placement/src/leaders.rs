@@ -6,26 +6,30 @@
 //! 2. A node has much more load than another node, and a busy shard can narrow the gap.
 //! 3. A node leads many more shards than another node, and the transfer does not widen the gap in load.
 //!
-//! Load and count are not added up to one cost. With such a sum, each burst on one shard would push the idle shards
-//! off that shard's node, and they would all return after the burst.
+//! The planner does not combine a node's load and its number of leaders into one cost. With a combined cost, each burst
+//! of load on one shard would push the leaders of idle shards off that shard's node. They would all return after the
+//! burst.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_types::{NodeUuid, ShardId};
 
-/// Log entries per second that count as noise. The planner subtracts this amount from every shard's load, so that a
-/// load that hovers around the limit causes no jumps.
+/// Log entries per second that count as noise. The planner subtracts this amount from every shard's load. With a simple
+/// cutoff instead, a load close to this amount would keep jumping between zero and its full value.
 const NOISE: u64 = 20;
 
-/// After a transfer for load, the receiver's load must stay below the giver's former load by this percentage, and by
-/// [`MIN_LOAD_MARGIN`]. The reverse transfer needs the same margin, so fluctuating loads do not bring a shard back.
+/// Margin for a leadership transfer that balances load. The receiving node's load after the transfer must be lower than
+/// the giving node's load before it, by this percentage and by at least [`MIN_LOAD_MARGIN`]. A transfer back needs the
+/// same margin, so small fluctuations do not move a shard back and forth.
 const LOAD_MARGIN_PERCENT: u64 = 25;
 
-/// The smallest margin for a transfer for load, in log entries per second.
+/// Minimum margin, in log entries per second, when a leadership is transferred to balance load. The new leader's node
+/// must end up more than this far below the load that the old leader's node had.
 const MIN_LOAD_MARGIN: u64 = 2 * NOISE;
 
-/// A shard is worth a transfer for load only if it has this percentage of the mean load of its node's shards.
+/// Minimum load of a shard whose leadership is transferred to balance load, as a percentage of the mean load of the
+/// shards that its node leads.
 const MIN_RELIEF_PERCENT: u64 = 25;
 
 /// Two nodes are balanced if their numbers of leaders differ by at most one, or by this percentage of the mean.
@@ -45,7 +49,7 @@ pub struct LedShard {
 pub struct LeaderInput {
     /// The shards that have a leader, in any order, each listed once.
     pub shards: Vec<LedShard>,
-    /// Nodes that must give away their leaderships and get none.
+    /// Nodes that must transfer the leadership of all their shards, and must not become leader of any other.
     pub leaving: BTreeSet<NodeUuid>,
 }
 
@@ -90,7 +94,7 @@ struct Choice {
     shard: ShardId,
     from: usize,
     to: usize,
-    /// The shard's load above [`NOISE`].
+    /// The shard's load in log entries per second, minus [`NOISE`].
     load: u64,
 }
 
@@ -121,8 +125,9 @@ impl Planner {
         Planner { nodes, choices, count_tolerance }
     }
 
-    /// Chooses the busiest shard on a leaving node. A busy shard goes to the candidate with the least load, and an idle
-    /// shard to the candidate with the fewest leaders.
+    /// Chooses a leadership transfer for the busiest shard whose leader is on a leaving node. If that shard has any
+    /// load, the new leader is the candidate with the least load. Otherwise it is the candidate that leads the fewest
+    /// shards.
     fn off_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
@@ -140,7 +145,8 @@ impl Planner {
         })
     }
 
-    /// Chooses a transfer between the nodes whose numbers of leaders differ the most. Idle shards go first.
+    /// Chooses a leadership transfer between the two nodes that differ most in how many shards they lead. Prefers idle
+    /// shards.
     fn for_count(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let gap = from.count.checked_sub(to.count).filter(|gap| *gap > self.count_tolerance)?;

@@ -6,9 +6,9 @@
 //! 3. The number of pairs of replicas that belong to one shard and share a zone.
 //! 4. The imbalance: the sum, over all nodes that are up, of the squared number of replicas divided by the weight.
 //!
-//! Every move lowers one of these numbers and raises no earlier one. The same holds for any selection of moves that
-//! are each the first of their shard. While the nodes stay the same, a caller that executes such a selection and plans
-//! again therefore never returns to an earlier placement, and finally gets an empty plan.
+//! Every move lowers one of these numbers and raises no more urgent one. This also holds if the caller executes only
+//! part of a plan: the first move of each of some shards. A caller that repeatedly does so and plans again therefore
+//! never returns to an earlier placement, and finally gets an empty plan. This assumes that the nodes stay the same.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,8 +28,8 @@ pub struct MoveInput {
     pub nodes: Vec<PlanNode>,
     /// Target number of replicas per shard. A target of 0 counts as 1, so that no shard loses its last replica.
     pub replication: usize,
-    /// The nodes that hold each shard, indexed by shard id. A node that is not in `nodes` is treated as leaving, and
-    /// its replica moves before the shard's replicas on other leaving nodes.
+    /// The nodes that hold each shard, indexed by shard id. A node that is missing from `nodes` is treated as leaving.
+    /// If a shard has replicas on several leaving nodes, the replica on the missing node moves first.
     pub shards: Vec<Vec<NodeUuid>>,
 }
 
@@ -47,9 +47,9 @@ pub struct PlannedMove {
 /// The list may name a shard more than once, and a shard's moves must be executed in order. Different shards are
 /// independent: the caller may skip any of them.
 ///
-/// Executing the whole list restores the replication and the spread over zones. A few moves for balance can remain,
-/// because the list omits a move that would worsen the balance if the caller skipped other shards. The next plan
-/// contains those moves.
+/// Executing the whole list restores the number of replicas and their spread over zones. The nodes' loads may still be
+/// slightly uneven afterwards, because the list omits any move that would worsen the balance if the caller skipped
+/// other shards. The next plan contains the omitted moves.
 pub fn plan_moves(input: &MoveInput) -> Vec<PlannedMove> {
     let replication = input.replication.max(1);
     let mut layout = Layout::new(input);
@@ -78,7 +78,8 @@ fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, ShardId) -> 
 }
 
 fn vacate_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
-    // Nodes that are missing from the input have the highest indexes.
+    // Taking the highest index prefers a node that is missing from the planner's input. Such nodes count as leaving,
+    // and are numbered after all others.
     let from = layout.holders_in_state(shard, NodeState::Leaving).max()?;
     let to = if layout.holders(shard).len() > replication { None } else { Some(best_target(layout, shard)?) };
     Some(Step { from: Some(from), to })
@@ -109,7 +110,8 @@ fn zones_are_complete(nodes: &[PlanNode]) -> bool {
     nodes.iter().all(|node| node.state == NodeState::Leaving || !node.zone.is_empty())
 }
 
-/// Chooses the node for a new replica: in the shard's least used zone, then the emptiest, then by the hash ring.
+/// Chooses the node for a new replica. Prefers the zone with the fewest replicas of the shard, then the emptiest node.
+/// The hash ring breaks ties.
 fn best_target(layout: &Layout, shard: ShardId) -> Option<usize> {
     let free = layout.up_nodes().filter(|node| !layout.holders(shard).contains(node));
     let rank = |node: usize| {
@@ -119,7 +121,8 @@ fn best_target(layout: &Layout, shard: ShardId) -> Option<usize> {
     all_lowest(free, rank).min_by_key(|node| layout.nodes[*node].ring_distance(shard))
 }
 
-/// Chooses the replica to give up: in the shard's most used zone, then on the fullest node, then by the hash ring.
+/// Chooses the node whose replica of the shard moves away. Prefers the zone with the most replicas of the shard, then
+/// the fullest node, then the node farthest from the shard on the hash ring.
 fn best_source(layout: &Layout, shard: ShardId) -> Option<usize> {
     let rank = |node: usize| {
         let node = &layout.nodes[node];

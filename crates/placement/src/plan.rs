@@ -251,7 +251,7 @@ impl<'a> Planner<'a> {
         let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
             let current = self.current[shard].iter().filter(|node| self.is_up(**node));
             // Try the shard's current nodes first. An earlier plan may have put a replica into a zone that already had
-            // enough. Without this preference, every new plan could move that replica again.
+            // its share of the shard's replicas. Without this preference, every new plan could move that replica again.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_has_room_for_replica(nodes, given_up, *node),

@@ -13,7 +13,7 @@ const MESSAGES: [&str; 9] = [
     "RedeemInviteResponse",
 ];
 
-/// Returns the protobuf paths of the messages, for which prost must not derive `Debug`.
+/// Returns the protobuf paths of the messages in `MESSAGES`. prost must not derive `Debug` for these messages.
 pub fn paths() -> impl Iterator<Item = String> {
     MESSAGES.iter().map(|name| format!(".conclave.v1.{name}"))
 }

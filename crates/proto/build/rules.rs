@@ -39,7 +39,7 @@ pub struct Method {
     pub has_large_response: bool,
 }
 
-/// Returns the public services, or a message that names a method and the rule that it breaks.
+/// Returns the public services. If a method breaks a rule, the error names the method and the rule.
 pub fn services(pool: &DescriptorPool) -> Result<Vec<Service>, String> {
     let public = pool.services().filter(|service| service.package_name() == PACKAGE);
     public

@@ -120,8 +120,8 @@ fn field_1_of_every_request_is_its_resource() {
         let input = method.input_type().trim_start_matches(".conclave.v1");
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
-        // `Connect` names its room in its first frame. The gateway answers `GetLimits` and the methods for projects
-        // without routing.
+        // Skip the methods whose requests need no resource name for routing. `Connect` names its room in its first
+        // frame, and the gateway itself answers `GetLimits` and the methods for projects.
         let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
         if matches!(rules.kind, Kind::Session | Kind::Limits | Kind::Project) {
             continue;

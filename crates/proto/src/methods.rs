@@ -40,7 +40,8 @@ pub trait Call: Message + Default + 'static {
 
     const METHOD: Method;
 
-    /// Returns field 1, the name of the resource; empty if the method has none.
+    /// Returns the name of the resource that the request addresses (protobuf field 1); empty if the method has no
+    /// resource.
     fn resource(&self) -> &str;
 
     /// Returns the request id; empty if it is not set or the method has none.

@@ -149,7 +149,8 @@ impl FromStr for RoomKeyPath {
 
     fn from_str(text: &str) -> Result<Self, ResourceError> {
         let (room, digits) = split_room_and_child_name(text, "keys/", ROOM_KEY_FORM)?;
-        // Comparing with the text refuses a sign and leading zeros, so that each key has one name.
+        // Require that the number formats back to the same digits. This rejects a sign and leading zeros, so each key
+        // has only one name.
         let number = digits.parse().ok().filter(|number: &u32| number.to_string() == digits);
         Ok(RoomKeyPath { room, number: RoomKeyNumber(number.ok_or(ResourceError::Form { expected: ROOM_KEY_FORM })?) })
     }

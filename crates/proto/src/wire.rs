@@ -49,7 +49,7 @@ impl<'a> Value<'a> {
     }
 }
 
-/// The numbers of a packed list, in order. Ends after the first error.
+/// Iterator over the numbers of a packed repeated protobuf field. Ends after the first error.
 #[derive(Debug, Clone)]
 pub struct Packed<'a> {
     rest: Fields<'a>,
@@ -116,7 +116,7 @@ impl<'a> Fields<'a> {
 
     #[inline(always)]
     fn varint(&mut self) -> Result<u64, Malformed> {
-        // Most keys and lengths are one byte.
+        // Fast path: most protobuf field tags and lengths fit in one byte.
         if let [byte @ ..0x80, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(u64::from(*byte));

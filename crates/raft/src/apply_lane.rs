@@ -45,7 +45,7 @@ enum Blocked<F> {
     Never,
 }
 
-/// Guard that gives apply exclusive access to the state.
+/// Guard that gives the task that applies log entries exclusive access to the state.
 pub(crate) struct ApplyGuard<'a> {
     _phase: MutexGuard<'a, Phase>,
 }

@@ -18,8 +18,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::stored_log::index_after;
 use crate::types::{LogId, Raft};
 
-/// Once this many commits are unknown to a follower, the leader sends the commit index without further delay. The
-/// number is small, because a follower answers no append while it applies the newly committed entries.
+/// Number of commits unknown to a follower at which the leader sends the commit index without further delay. The number
+/// is small, so that the follower has few entries to apply at once: it answers no append request while it applies them.
 const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
@@ -96,7 +96,8 @@ mod tests {
         LogId::new(LeaderId { term: 1, node_id: 1 }, index)
     }
 
-    /// A replication stream whose first request has announced that entry 1 is committed.
+    /// Test fixture: the leader's stream of append requests to one follower. Its first request has already announced
+    /// that entry 1 is committed.
     struct Follower {
         queue: mpsc::Sender<Request>,
         requests: BoxStream<'static, Request>,

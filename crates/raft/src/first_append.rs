@@ -5,9 +5,9 @@
 //! always has the whole log, so the leader first offers only its last entry. If the follower accepts that entry, Raft's
 //! log matching shows that the follower also has all earlier entries, and the search ends.
 //!
-//! The answer then acknowledges more entries than openraft asked about. A debug assertion of the pinned openraft objects
-//! to that, so the workspace switches that crate's debug assertions off. openraft 0.10.2 starts its search at the end of
-//! the log itself: remove this module and that setting with the upgrade.
+//! The follower's answer then acknowledges more entries than openraft asked about. That fails a debug assertion in the
+//! pinned openraft version, so the workspace turns off openraft's debug assertions. openraft 0.10.2 itself starts its
+//! search at the end of the log. When upgrading to that version, remove this module and turn the assertions back on.
 
 use openraft::raft::AppendEntriesRequest;
 
@@ -17,14 +17,16 @@ use crate::types::Raft;
 
 type Request = AppendEntriesRequest<Raft>;
 
-/// Returns an append of the log's last entry, to send in place of `probe`. Returns `None` unless `probe` stops before
-/// the end of the log, and the leader has appended nothing but its first entry.
+/// Returns an append request with only the log's last entry. The leader sends it in place of `probe`, the request with
+/// which openraft searches for the end of a follower's log. Returns `None` if `probe` already includes the last entry.
+/// Also returns `None` unless the last entry is the only one that this leader has appended.
 pub(crate) fn append_of_last_entry(log: &GroupLog, probe: &Request) -> Option<Request> {
     let probed = probe.entries.last()?.log_id;
     let last = log.bounds().1.filter(|last| last.index > probed.index)?;
-    // A read error is left to openraft's own reads.
+    // On a read error, return `None`. openraft handles such errors when it reads the log itself.
     let [before, last]: [_; 2] = log.read(last.index - 1, last.index + 1, MAX_APPEND_BYTES).ok()?.try_into().ok()?;
-    // Check the vote after the read. A replica saves a later leader's vote before that leader can replace any entry.
+    // Check the vote after reading the entries. A replica saves a later leader's vote before that leader can replace
+    // any entry. So if the vote is unchanged, the entries just read are from this leader's log.
     let is_own_log = log.vote().is_some_and(|saved| saved.leader_id == probe.vote.leader_id);
     let is_new_leader = before.log_id.leader_id != probe.vote.leader_id;
     (is_own_log && is_new_leader).then(|| Request {

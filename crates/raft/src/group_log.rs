@@ -108,8 +108,9 @@ impl GroupLog {
 
     /// Saves the vote and returns once the vote's term and candidate are durable. Must not be called concurrently.
     ///
-    /// A vote that only marks the saved candidate as elected is not synced, which shortens each change of leader. Both
-    /// forms of the vote reject the same rivals. The mark is written before the new leader's entries, so a crash that
+    /// openraft saves a vote a second time, marked as committed, once the candidate is elected. That second write is
+    /// not synced, which shortens each change of leader. Skipping the sync is safe, because the vote rejects the same
+    /// rival candidates with or without the mark. The mark is written before the new leader's entries, so a crash that
     /// loses the mark also loses those entries.
     pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), LogWriterStopped> {
         let mut batch = WriteBatch::new();
@@ -334,7 +335,7 @@ impl GroupLog {
         self.held_by_all.load(Ordering::Relaxed)
     }
 
-    /// Advances the fully replicated index. A lower value is ignored.
+    /// Raises the index before which every replica has all log entries. Ignores a value below the current index.
     pub(crate) fn update_fully_replicated_index(&self, end: u64) {
         self.held_by_all.fetch_max(end, Ordering::Relaxed);
     }

@@ -21,9 +21,11 @@ use crate::{PeerCall, PeerError, PeerHandler};
 
 /// Interval at which a delayed append checks whether the store's write pressure has dropped.
 const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Interval at which the delayed first part of a snapshot checks whether the node's present transfer has ended.
+/// Interval at which the handler checks whether it may accept a snapshot's first part, which it delays while the node
+/// is busy with other transfers.
 const SNAPSHOT_TURN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Maximum delay of that first part. The delay is limited, because the sender could serve another node meanwhile.
+/// Maximum time for which this node delays the first part of a snapshot while another transfer is running. The delay is
+/// limited, because the sender could serve another node meanwhile.
 const MAX_SNAPSHOT_TURN_WAIT: Duration = Duration::from_secs(1);
 /// Time that the handler waits for openraft to answer a heartbeat. openraft's answer can be late, because openraft also
 /// waits for later log entries to be synced. After this time, the handler itself checks whether the log is synced far
@@ -190,7 +192,8 @@ impl Replica {
             self.wait_for_room_for_snapshot(transfer, idle_limit).await;
         }
         self.wait_while_store_is_overloaded(idle_limit).await?;
-        // Check after the waits. A transfer that cannot finish would keep other snapshots out until `idle_limit`.
+        // Check for a shutdown only now, after the waits above. A replica that is shut down cannot finish a transfer,
+        // and the unfinished transfer would block other snapshots for `idle_limit`.
         if self.gate.is_closed() {
             return Err(stopped("it was shut down"));
         }
@@ -217,8 +220,9 @@ impl Replica {
         }
     }
 
-    /// Delays the first part of a snapshot for a limited time while this node receives other snapshots. The next
-    /// transfer then begins as soon as one of those ends, and its sender need not send the part again and again.
+    /// Delays the first part of a new snapshot transfer, for a limited time, while this node is busy receiving other
+    /// snapshots. The new transfer can then begin as soon as another one ends. Otherwise its sender would have to keep
+    /// resending the first part.
     async fn wait_for_room_for_snapshot(&self, transfer: Transfer, idle_limit: Duration) {
         let deadline = Instant::now() + MAX_SNAPSHOT_TURN_WAIT.min(idle_limit / 4);
         let is_busy = || self.node.incoming.lock().is_full_for(transfer, Instant::now(), idle_limit);

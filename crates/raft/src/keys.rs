@@ -9,9 +9,10 @@
 //! State family:
 //! - `group 0x00 'a'`: the applied log id
 //! - `group 0x00 'm'`: the applied membership
-//! - `group 0x01` and above: the state machine's keys; local writes also write `group 0x06`
+//! - `group 0x01` and above: the state machine's keys. A replica may also rewrite the keys under `group 0x06` locally,
+//!   without replication.
 //!
-//! The letters of retired key kinds are not reused.
+//! If a kind of key is no longer used, its tag letter (such as `'v'`) is never given to another kind.
 //!
 //! A value with a wrong checksum means that the store is damaged. A value with a valid checksum that cannot be decoded
 //! was written that way, by a newer version or by a bug.
@@ -90,7 +91,7 @@ pub fn state(group: GroupId) -> KeyRange {
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }
 }
 
-/// Returns the key range that local writes may change.
+/// Returns the key range that local writes (unreplicated writes to one replica) may change.
 pub(crate) fn local_write_key_range(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low, LOCAL_CLASS], to: vec![high, low, LOCAL_CLASS + 1] }

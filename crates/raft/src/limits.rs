@@ -3,8 +3,8 @@
 /// Maximum bytes of entries in one append. gRPC receivers reject more than 4 MiB by default, and one frame must not
 /// block the stream for long. An append carries at least one entry, however large.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Maximum bytes and requests in one batch of the log writer. The limits bound the amount of data per sync, and the
-/// time for which one write blocks.
+/// Maximum number of bytes, and of requests, in one batch of the log writer. The limits bound the amount of data per
+/// sync, and the time for which one write blocks.
 pub const MAX_WRITE_BATCH_BYTES: usize = 1 << 20;
 pub const MAX_WRITE_BATCH_REQUESTS: usize = 1_024;
 /// Maximum number of entries in one apply batch. Limits its memory and the latency of its first entry.
@@ -25,7 +25,8 @@ pub const MAX_APPLY_BYTES: usize = 4 << 20;
 /// Maximum number of snapshots that a node sends at once. Each transfer keeps the engine from deleting old data, and
 /// competes with log replication.
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
-/// Maximum number of snapshots that a node receives at once. With only one, no data would flow between two transfers.
+/// Maximum number of snapshots that a node receives at once. With a limit of one, the node would sit idle between the
+/// end of one transfer and the start of the next.
 pub const MAX_SNAPSHOT_RECEIVES: usize = 2;
 /// Maximum number of concurrent appends per group. Further appends are rejected as busy, so that a slow group does not
 /// block other groups.

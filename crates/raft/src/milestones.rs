@@ -23,16 +23,16 @@ impl Milestones {
         self.bytes += bytes;
     }
 
-    /// Removes the entries at and after index `from` from the byte count. The count is rounded to a recorded offset
-    /// (milestone).
+    /// Removes the entries at and after index `from` from the byte count. The result is approximate, because the count
+    /// can only be reset to a recorded offset (milestone).
     pub(crate) fn truncate(&mut self, from: u64) {
         while let Some((_, before)) = self.positions.pop_back_if(|(index, _)| *index >= from) {
             self.bytes = before;
         }
     }
 
-    /// Removes the entries before index `to` from the byte count. The count is rounded to a recorded offset
-    /// (milestone).
+    /// Removes the entries before index `to` from the byte count. The removal is approximate: the count then starts at
+    /// the first recorded offset (milestone) at or after `to`.
     pub(crate) fn remove_entries_before(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }

@@ -60,7 +60,7 @@ pub(crate) struct Peer {
     to: ReplicaId,
     address: PeerAddress,
     appends: Appends,
-    /// True once the peer has answered an append of this client.
+    /// True once the peer has answered an append request sent through this network client.
     has_answered: bool,
 }
 
@@ -140,7 +140,8 @@ impl Peer {
             Ok(answer) => answer.map_err(CallError::Peer)?,
             Err(_) => return Err(CallError::Peer(PeerError::Timeout(deadline))),
         };
-        // openraft logs an error if it gets the answer to a heartbeat after its core task has stopped.
+        // Discard the answer to a heartbeat during shutdown. openraft would log an error if it got the answer after its
+        // core task has stopped.
         if matches!(self.appends, Appends::Heartbeats) && self.gate.is_closed() {
             return Err(CallError::Peer(PeerError::Refused("this replica is shutting down".into())));
         }
@@ -237,7 +238,8 @@ impl RaftNetworkV2<Raft> for Peer {
             match self.send_append(shortcut, &option).await? {
                 AppendEntriesResponse::Success => return Ok(AppendEntriesResponse::PartialSuccess(last)),
                 higher @ AppendEntriesResponse::HigherVote(_) => return Ok(higher),
-                // The follower lacks entries, so openraft's search goes on.
+                // The follower lacks earlier entries. Send openraft's original request, which continues its search for
+                // the end of the follower's log.
                 AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
             }
         }

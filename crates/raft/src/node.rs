@@ -207,7 +207,8 @@ impl RaftNode {
     }
 }
 
-/// Runs a replica's keeper until it ends, and watches the process of the replica's leader meanwhile.
+/// Runs a replica's maintenance task (`keeper`) until that task ends. Meanwhile `failover` watches whether the process
+/// of the replica's leader has died.
 async fn run_background_work(keeper: Keeper, failover: Arc<Failover>, stop: oneshot::Receiver<()>) {
     tokio::select! {
         biased;

@@ -26,7 +26,8 @@ pub struct RaftOptions {
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
     /// Maximum delay before a leader tells its followers about a commit. Default 100 ms. Most queue items are sent and
-    /// consumed within that time. A follower applies both steps in one batch, and never needs to store the item.
+    /// consumed within that time. A follower then applies an item's send and its acknowledgement in one batch, and
+    /// never needs to store the item.
     pub commit_delay: Duration,
     /// Maximum number of entries in one append; [`crate::limits::MAX_APPEND_BYTES`] limits its size. Default 256.
     pub max_payload_entries: u64,
@@ -35,7 +36,8 @@ pub struct RaftOptions {
     pub core_queue: u64,
     /// Maximum number of commands queued for one group's state machine. Default 64.
     pub apply_queue: u64,
-    /// Growth of a group's log that triggers the next log compaction. Default 512 KiB or 50,000 entries.
+    /// Number of bytes by which a group's log must grow to trigger the next log compaction. `compact_after_entries` is
+    /// the same threshold in entries. Default 512 KiB or 50,000 entries.
     ///
     /// Each log compaction purges the entries that all replicas have. The default is small so that entries are purged
     /// while they are still in RocksDB's memtable. RocksDB then never flushes those entries to SST files.

@@ -67,8 +67,8 @@ pub trait PeerTransport: Send + Sync + 'static {
     /// Returns a future that completes on firm evidence that the process of `node` has ended. Only evidence found after
     /// this call counts. Silence and a single lost connection are no such evidence.
     ///
-    /// Followers use the evidence to replace their leader early. Wrong evidence can cause a needless election, but no
-    /// wrong result. By default, the future never completes.
+    /// Followers use evidence that the leader's process has ended to elect a new leader early. False evidence can cause
+    /// a needless election, but does not affect correctness. By default, the future never completes.
     fn wait_until_gone(&self, _node: PeerAddress) -> GoneFuture {
         Box::pin(std::future::pending())
     }

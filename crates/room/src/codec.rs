@@ -112,7 +112,8 @@ impl Writer {
         if length < 0x80 {
             self.bytes[at] = length as u8;
         } else {
-            // Only one byte was reserved for the length, because nearly all content is short.
+            // The length does not fit into the one byte that was reserved for it, so rewrite the content with a longer
+            // prefix. This is rare, because nearly all content is short.
             let content = self.bytes.split_off(at + 1);
             self.bytes.truncate(at);
             self.bytes(&content);

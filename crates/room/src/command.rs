@@ -28,8 +28,8 @@ impl Command {
         }
     }
 
-    /// Returns the number of writes for which the command counts towards the limits of a log entry. A commit counts as
-    /// its writes.
+    /// Returns the number of writes in the command, as counted towards the limits of a log entry. Each write of a
+    /// commit counts as one.
     pub fn writes(&self) -> usize {
         match &self.operation {
             Operation::Commit(commit) => commit.writes.len(),
@@ -175,8 +175,8 @@ pub enum Receiver {
     Session { session: SessionId, sequence: Sequence },
     /// A unary call with a request id.
     Request { participant: ParticipantName, request_id: Bytes },
-    /// A receive under a consumer name. The consumer is the same on every stream that the participant opens under that
-    /// name.
+    /// A receive call with a consumer name. All streams that the participant opens with that name count as the same
+    /// consumer.
     Consumer { participant: ParticipantName },
 }
 

@@ -14,7 +14,8 @@
 //! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
 //! ```
 //!
-//! Tags of room data and kinds of replica-local document data, each with the rest of its key:
+//! The table lists each tag of room data and each kind of replica-local document data, with the key fields that follow
+//! that byte:
 //!
 //! ```text
 //! 00  room header                              30  queue header        queue:u32
@@ -320,7 +321,7 @@ fn unescape(rest: &mut &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses the escaped name at the end of a room's key.
+/// Parses the escaped name at the end of a storage key that belongs to a room.
 fn parse_trailing_name<T: std::str::FromStr>(keys: &Keys, key: &[u8]) -> Result<Option<T>, TableError> {
     let (_, mut rest) = keys.parse_room_data(key)?;
     let text = unescape(&mut rest).and_then(name);

@@ -14,9 +14,9 @@
 //! function reads the current state and returns the writes to make. Those writes are not replicated, and applying a log
 //! entry never reads them.
 //!
-//! Invariant: the base plus the updates after `base_revision` form the whole document. Updates merged into a base stay
-//! stored until the next document compaction, so that a slightly lagging reader can still read them. Data that a
-//! document version needs stays stored as long as the version exists ([`past`]).
+//! Invariant: the base (the one merged update) plus the updates after `base_revision` form the whole document. Updates
+//! merged into a base stay stored until the next document compaction, so that a slightly lagging reader can still read
+//! them. Data that a document version needs stays stored as long as the version exists ([`past`]).
 
 pub(crate) mod past;
 mod swap;

@@ -57,7 +57,7 @@ pub enum Outcome {
     QueueDeleted {
         revision: Revision,
     },
-    /// One result for each item of the command, in its order.
+    /// `results` has one result for each item that the command names, in the same order.
     ItemsCancelled {
         results: Vec<CancelResult>,
         revision: Revision,
@@ -121,7 +121,7 @@ pub enum Outcome {
         deleted: bool,
         previous: Option<Box<Entry>>,
     },
-    /// `revision` is also the secret's new version.
+    /// The secret was stored at `revision`, which is also the secret's new version.
     SecretPut {
         revision: Revision,
     },
@@ -130,8 +130,8 @@ pub enum Outcome {
         revision: Revision,
         existed: bool,
     },
-    /// The caller gets a room key, or the key's invite. The outcome holds all that determines their text, so that a
-    /// retry gets the same text even if its request differs.
+    /// A room key, or an invite for the key, was issued to the caller. The outcome holds every field needed to derive
+    /// the key or invite string. A retry therefore gets the same string, even if its request differs.
     RoomKeyIssued {
         revision: Revision,
         number: RoomKeyNumber,
@@ -213,12 +213,13 @@ pub enum Refusal {
     DeliveryUnknown {
         index: u32,
     },
-    /// A commit needs a delivery whose lease has expired or whose item was delivered again. `index` is the delivery's
-    /// position in the write.
+    /// A commit requires a delivery to be in flight, but its lease has expired or its item was delivered again. `index`
+    /// is the delivery's position in the write's list of deliveries.
     DeliveryStale {
         index: u32,
     },
-    /// A commit needs a delivery that was already acknowledged. `index` is the delivery's position in the write.
+    /// A commit refers to a delivery that was already acknowledged. `index` is the delivery's position in the write's
+    /// list of deliveries.
     DeliveryAlreadyDone {
         index: u32,
     },

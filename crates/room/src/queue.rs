@@ -152,7 +152,7 @@ impl Queue {
         if create { Queue::find_or_prepare_new(state, room, name) } else { Queue::find(state, room, name) }
     }
 
-    /// Prepares a new queue in memory. The name must be unused.
+    /// Prepares a new queue in memory. The room must not have a queue with this name yet.
     pub fn begin(state: &State<'_>, room: RoomUid, of: &RoomHeader, name: &QueueName) -> Queue {
         let header = QueueHeader { last_item: of.last_item, ..QueueHeader::new(name.clone(), state.clock()) };
         Queue { room, number: QueueNumber(of.queues + 1), header, is_new: true, wakes: false, open: None }

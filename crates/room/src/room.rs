@@ -37,7 +37,8 @@ pub(crate) struct RoomHeader {
     pub update_time: Timestamp,
     /// Number of queues ever created, which is also the newest queue's number.
     pub queues: u32,
-    /// Number of existing queues that count towards the room's limit.
+    /// Number of existing queues that count towards the room's queue limit. Automatically created dead-letter queues do
+    /// not count.
     pub live_queues: u32,
     /// Number of deleted queues whose header records have not been removed yet.
     pub deleted_queues: u32,

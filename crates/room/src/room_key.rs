@@ -7,8 +7,9 @@
 //!
 //! The text of a key is never stored. The leader computes it from the room's uid and the key's number and format.
 //!
-//! A key's scopes can take 4 KiB, so they have a record of their own, and a scan of all keys stays small. Keys have no
-//! timers. An expired key stays stored, so that its holder is told about the expiry, until the room needs the space.
+//! A key's scopes can take 4 KiB, so they are stored in a separate record, which a scan of all keys need not read. No
+//! timer deletes an expired key. The key stays stored until the room needs the space, so that its holder can be told
+//! that it has expired.
 
 pub(crate) mod create;
 pub(crate) mod redeem;
@@ -31,11 +32,11 @@ pub struct RoomKey {
     pub state: RoomKeyState,
 }
 
-/// The way in which a key or an invite is written.
+/// Text format of a room key or an invite: its prefix and its length.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomKeyFormat {
     pub prefix: String,
-    /// True for 48 digits after the prefix instead of 64.
+    /// True if the text has 48 digits after the prefix, false if it has 64.
     pub short: bool,
 }
 
@@ -60,7 +61,8 @@ struct RoomKeyCounts {
 }
 
 impl RoomKey {
-    /// True if the key, or its open invite, has expired at `now`.
+    /// True if the key has expired at `now`. If the key's invite is not redeemed yet, checks the invite's expiry
+    /// instead.
     pub fn is_expired_at(&self, now: Timestamp) -> bool {
         match self.state {
             RoomKeyState::Invited { invite_expire_time, .. } => invite_expire_time <= now,

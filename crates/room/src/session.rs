@@ -45,8 +45,8 @@ pub(crate) struct SessionRecord {
     /// from streams with lower numbers are refused.
     pub attachment: AttachmentNumber,
     /// Number of the newest stream that sent a durable frame. A client may resume with the token of this stream or of
-    /// any later stream. The client may never have received a later stream's token, because the Welcome reply that
-    /// carries the token can be lost.
+    /// any later stream. This stream's token stays valid because the Welcome reply that carries a later token can be
+    /// lost.
     pub used: AttachmentNumber,
     /// Highest sequence number among the durable frames applied so far.
     pub last: Sequence,

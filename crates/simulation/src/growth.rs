@@ -26,15 +26,17 @@ use operator::{Operator, OperatorState, Request};
 
 /// Number of stages: the growth to five hosts, and one replacement per founder.
 const STAGES: u32 = 1 + FOUNDERS as u32;
-/// Time limit for a stage, after its random faults have paused. A move whose target is away turns back after 30 s.
+/// Time limit for a stage, after its random faults have paused. The limit allows for the 30 s after which a replica
+/// move is reversed if its target host does not answer.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Names under which a run counts its events, apart from the interrupted steps.
+/// Names of the event counters of a run. The counters for interrupted steps of a replica move are named by
+/// `Step::event_name` instead.
 const ENDED_MOVES: &str = "ended moves";
 const DRAINED_FOUNDERS: &str = "drained founders";
 const KILLED_FOUNDERS: &str = "killed founders";
 
-/// Returns the names of the events that a sweep of the growth scenario must cover.
+/// Returns the names of the events that must occur when the growth scenario runs with many seeds.
 pub fn required_events() -> impl Iterator<Item = &'static str> {
     [ENDED_MOVES, DRAINED_FOUNDERS, KILLED_FOUNDERS].into_iter().chain(Step::ALL.map(Step::event_name))
 }
@@ -53,7 +55,7 @@ pub struct Growth {
 }
 
 impl Growth {
-    /// Starts the operator. The cluster must already serve the workload.
+    /// Starts the simulated operator, which adds and removes hosts. The cluster must already serve the workload.
     pub fn start(sim: &mut Sim<'static>, plan: &Plan, machines: Vec<Arc<Machine>>) -> Growth {
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0005);
         let state = Arc::<Mutex<OperatorState>>::default();

@@ -6,8 +6,8 @@
 //! ([`sweep`]) runs many seeds, each in a separate process, because libraries keep per-process random state.
 //! The growth scenario ([`growth`]) also adds and removes hosts during the run.
 //!
-//! This crate must not link RocksDB, whose threads do not follow simulated time. `cargo xtask sim` builds it with
-//! special flags that seed the async runtime and route all randomness through the seeded generator.
+//! This crate must not link RocksDB, whose threads do not follow simulated time. `cargo xtask sim` builds this crate
+//! with special flags that seed the async runtime and route all randomness through the seeded generator.
 #![expect(clippy::print_stdout, reason = "the commands of this package talk to their terminal")]
 
 mod client;

@@ -113,7 +113,8 @@ impl Machine {
         self.in_service.load(Ordering::Relaxed)
     }
 
-    /// Allows the host to exit because it was removed from the cluster. Until then, such an exit is a violation.
+    /// Allows the host to exit on the grounds that it was removed from the cluster. Before this call, such an exit is a
+    /// violation.
     pub fn expect_removal(&self) {
         self.expects_removal.store(true, Ordering::Relaxed);
     }

@@ -58,8 +58,8 @@ pub enum Finding {
 /// Statistics of a simulation run that tests how the leases of queue items expire.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Expired {
-    /// Number of expired leases as the clients saw them: each redelivery of an item has a higher attempt number. The
-    /// next field, `counted`, is the number of failed deliveries that the queues themselves report.
+    /// Number of expired leases, which the clients infer from the rising attempt numbers of redelivered items. The next
+    /// field, `counted`, is the number of failed deliveries that the queues themselves report.
     pub leases: u64,
     pub counted: u64,
     /// Number of times that a queue item was leased for a new delivery while its previous lease was still valid.
@@ -84,7 +84,8 @@ pub struct Outcome {
     /// Counts of the events of key-value state and of commits, such as expired entries and lost leases.
     #[serde(default)]
     pub state_events: BTreeMap<String, u64>,
-    /// Counts of the events of the growth scenario, such as ended moves. Empty in other runs.
+    /// Counts of the events in a run that adds and removes hosts, such as replica moves that ended. Empty in other
+    /// runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub growth_events: BTreeMap<String, u64>,
     /// Digest of everything that was sent between nodes.

@@ -119,7 +119,8 @@ impl Plan {
             harm: lasts.saturating_sub(HEAL),
             heal: HEAL,
             raft: raft(&mut dice),
-            // Draw new values last, so that known seeds keep their other values.
+            // Add any new random draw at the end. An earlier draw would shift the random sequence, and change the plans
+            // of known seeds.
             balance: BalanceOptions {
                 balance_leaders_after: Some(Duration::from_secs(*dice.pick(&[1, 3, 10]))),
                 ..BalanceOptions::default()
@@ -148,7 +149,8 @@ impl Plan {
         plan.kinds.extend([Kind::Crash, Kind::Isolate]);
         let mut departures = vec![Departure::Drained; FOUNDERS];
         if !seed.is_multiple_of(2) {
-            // Many faults last longer than this time, so hosts that return are marked as lost too.
+            // Mark a host as lost after only a few seconds. Many faults last longer, so even hosts that later return
+            // get marked as lost.
             plan.balance.replace_after = Some(Duration::from_secs(*dice.pick(&[2, 3, 5])));
             departures[..1 + dice.roll(FOUNDERS)].fill(Departure::Killed);
             dice.shuffle(&mut departures);
@@ -166,7 +168,7 @@ impl Plan {
         }
     }
 
-    /// True if the run is the growth scenario.
+    /// True if the run is the growth scenario, in which hosts are added and the original hosts are replaced.
     pub fn grows(&self) -> bool {
         !self.departures.is_empty()
     }

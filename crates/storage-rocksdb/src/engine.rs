@@ -168,8 +168,9 @@ impl RocksEngine {
         synced.record.record(Synced { sequence, manifest }).map_err(failed)
     }
 
-    /// Returns a number that increases whenever the set of SST files changes. While the number stays the same, a sync
-    /// need not read RocksDB's manifest again. The saving matters at a thousand syncs a second.
+    /// Returns a number that increases whenever the set of SST files changes. Each sync records the length of RocksDB's
+    /// manifest, but needs to read the manifest again only if this number has changed. Skipping that read matters at a
+    /// thousand syncs a second.
     fn version(&self) -> Result<u64, EngineError> {
         let version = |family| self.db.property_int_value_cf(self.family(family), CURRENT_SUPER_VERSION_NUMBER);
         let versions = Family::ALL.into_iter().map(|family| Ok(version(family)?.unwrap_or_default()));

@@ -46,7 +46,8 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Starts tracking the current manifest of the open database in `folder`, at length 0.
+    /// Starts tracking the current manifest of the open database in `folder`. The tracked length starts at 0, whatever
+    /// the file's size.
     pub fn follow(folder: &Path) -> io::Result<Manifest> {
         let current = fs::metadata(folder.join(CURRENT))?.ino();
         // Sync the folder, so that `CURRENT` is durable before the `SYNCED` file records the manifest number from it.

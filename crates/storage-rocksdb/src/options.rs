@@ -47,8 +47,8 @@ pub struct RocksOptions {
     /// Small segments make writes cheap, because the engine soon reuses their files and memory instead of allocating
     /// more (docs/design/storage.md).
     pub segment_size_bytes: u64,
-    /// Minimum age of a WAL segment before the next one starts. A younger segment ends only at five times the size
-    /// limit. Default 500 ms.
+    /// Minimum age of a WAL segment before the next one starts. A younger segment ends only if it grows to five times
+    /// `segment_size_bytes`. Default 500 ms.
     ///
     /// The minimum age keeps short-lived data out of SST files. Raft log entries and immediately consumed queue items
     /// are deleted within tens of milliseconds. If they are deleted before the next flush, they never reach an SST
@@ -97,8 +97,9 @@ pub struct RocksOptions {
     /// When a key range is replaced, new contents up to this size are written as one batch instead of being ingested as
     /// SST files. Default 1 MiB, because a batch is faster below that size.
     pub staged_write_bytes: usize,
-    /// Target size of each SST file that is built to replace a key range. Once the finished files total sixteen times
-    /// this size, the target becomes a sixteenth of their total. Default 64 MiB.
+    /// Target size of each SST file that is built to replace a key range. To keep the number of files small for a large
+    /// range, the target grows to a sixteenth of the total size of the files finished so far, if that is larger.
+    /// Default 64 MiB.
     pub staged_file_bytes: u64,
     /// Maximum number of open SST files. Default -1, which keeps all open so that a read never has to open one.
     pub max_open_files: i32,

@@ -166,9 +166,9 @@ impl WalFiles {
     }
 
     fn begin_with_sync_function(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
-        // Skip `FILES` segment numbers, which selects the same file as the next number would. A crash may have left
-        // records of the next segment in that file, without the segment's header. Record checksums include the segment
-        // number, so those stale records are invalid under the higher number.
+        // Skip `FILES` segment numbers. The files are used in rotation, so the new segment still goes into the next
+        // file. After a crash, that file may hold records of segment `last.segment + 1`, without that segment's header.
+        // Record checksums include the segment number, so those stale records are invalid under the higher number.
         let segment = self.segments.last().map_or(1, |(last, _)| last.segment + 1 + FILES);
         let header = Header { segment, records, needs_previous: false };
         let open = [const { None }; FILES as usize];

@@ -219,8 +219,8 @@ fn corruption_in_unsynced_wal_records_loses_only_unsynced_writes() {
     assert!((50..100).contains(&kept), "{kept}");
 }
 
-/// The `SYNCED` file is not synced after each update, so after a power cut it may be half a minute out of date. Later
-/// WAL records must then prove that a corrupt record had been synced.
+/// The `SYNCED` file records how much of the WAL is durable. The file is not synced after each update, so after a power
+/// cut it may be half a minute out of date. Later WAL records must then prove that a corrupt record had been synced.
 #[test]
 fn corruption_of_a_synced_wal_record_is_detected_even_if_the_sync_position_is_outdated() {
     let running = Running::new();

@@ -108,8 +108,8 @@ pub trait Engine: EngineView + 'static {
     /// stays on disk.
     fn snapshot(self: Arc<Self>) -> Arc<dyn EngineView>;
 
-    /// Returns the object that receives corruption reports for this store. Callers report the corruption that they find
-    /// in values. The engine reports the corruption that the engine finds.
+    /// Returns the object that receives corruption reports for this store. The engine itself reports the corruption
+    /// that it detects. A caller must report any corruption that it finds in a value that it has read.
     fn damage(&self) -> &Damage;
 
     /// Returns the engine's statistics, counted since the engine was opened.

@@ -309,7 +309,7 @@ impl Drop for ScanVersionGuard<'_> {
 }
 
 struct Store {
-    /// One map for each family.
+    /// One map for each column family.
     families: [BTreeMap<Bytes, Versions>; Family::ALL.len()],
     /// The key changes whose previous values are still needed, oldest first. A previous value is needed while a crash
     /// can undo the change, or while a snapshot from before the change is open.
@@ -486,7 +486,8 @@ impl Store {
     /// Calls `amend` on the list of values of the key in `change`. Removes the key if the list ends up empty.
     fn amend(&mut self, change: Change, amend: impl FnOnce(&mut Versions)) {
         let family = &mut self.families[change.family as usize];
-        // A key can have several changes, and the call for one of the others may already have removed the key.
+        // The key may be gone: it can have several changes, and the `amend` call for another of them may have removed
+        // it.
         if let Some(versions) = family.get_mut(&change.key) {
             amend(versions);
             if versions.0.is_empty() {

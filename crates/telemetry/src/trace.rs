@@ -175,8 +175,8 @@ impl Passage {
         Passage::of(Span::current())
     }
 
-    /// Starts tracing a write. Opens the write's `queue` span, which covers the wait for a Raft log entry, as a child
-    /// of the span `call`.
+    /// Starts tracing a write. Opens the write's `queue` span as a child of the span `call`. The `queue` span covers
+    /// the time that the write waits to be put into a Raft log entry.
     pub fn of(call: Span) -> Passage {
         // Trace the write only if `call` is one of Conclave's exported spans. It could also be a span that another
         // library created for its logging.

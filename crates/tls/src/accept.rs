@@ -27,8 +27,8 @@ use crate::{Port, READ_BUFFER_BYTES, plain_text};
 
 /// Time from accepting a connection to the end of its handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of unfinished handshakes. A further connection replaces the oldest one. If it had to wait instead,
-/// this many silent clients could close the port to all others.
+/// Maximum number of unfinished handshakes. At the limit, a new connection replaces the oldest unfinished one. If new
+/// connections waited instead, clients that connect and send nothing could lock out all other clients.
 const MAX_HANDSHAKES: usize = 4_096;
 /// Time that a refused client gets to read the reason.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -143,7 +143,8 @@ impl Acceptor {
             }
             Err((error, mut connection)) => {
                 self.log_refusal(from, &tls_error_in(&error)?.to_string());
-                // Closing a socket with unread data resets the connection, and the client could then lose the alert.
+                // Discard the client's remaining data before closing. Closing a socket with unread data resets the
+                // connection, and the client could then miss the TLS alert that explains the refusal.
                 let _ = connection.shutdown().await;
                 let _ = timeout(REFUSAL_TIMEOUT, tokio::io::copy_buf(&mut connection, &mut tokio::io::sink())).await;
                 None
@@ -151,7 +152,8 @@ impl Acceptor {
         }
     }
 
-    /// Logs a refusal. Only a refused node is a warning, because anyone on the internet may reach a gateway's port.
+    /// Logs a refused connection. Logs a warning only on the port for cluster nodes. On a gateway's port it logs at
+    /// debug level, because anyone on the internet may reach that port.
     fn log_refusal(&self, from: SocketAddr, reason: &str) {
         if self.port == Port::Node && self.warnings.allows_warning() {
             tracing::warn!(%from, reason, "refused a connection: the TLS handshake failed");

@@ -57,7 +57,8 @@ impl Authority {
 fn params_for(names: &[&str]) -> Result<CertificateParams, TlsError> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let mut params = CertificateParams::new(names).map_err(not_created)?;
-    // OpenSSL takes a certificate for self-signed if its subject equals its issuer, so the subject gets a second part.
+    // OpenSSL treats a certificate as self-signed if its subject equals its issuer. The CA may have the same common
+    // name, so add an organizational unit to make the subject differ.
     params.distinguished_name.push(DnType::CommonName, "Conclave");
     params.distinguished_name.push(DnType::OrganizationalUnitName, "development");
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];

@@ -49,11 +49,11 @@ pub(crate) enum Trust {
 #[derive(Debug, Clone)]
 pub(crate) enum Requirements {
     None,
-    /// Valid now, for client usage.
+    /// The certificate must be currently valid and must allow client authentication.
     Client,
-    /// Valid now, for server usage.
+    /// The certificate must be valid at the current time, and must allow use by a server.
     Server,
-    /// Valid now, for both usages and for this `host:port`.
+    /// The certificate must be valid now, for both client and server use, and for the given `host:port`.
     Host {
         address: String,
     },
@@ -69,7 +69,7 @@ pub(crate) struct Contents {
 
 #[derive(Clone)]
 pub(crate) struct Credentials {
-    /// Empty if the other side needs no certificate.
+    /// CA certificates for verifying the other side. Empty if the other side needs no certificate.
     pub roots: Arc<RootCertStore>,
     pub identity: Option<Arc<CertifiedKey>>,
 }
@@ -130,13 +130,15 @@ impl Requirements {
     }
 }
 
-/// Checks the properties of a certificate that do not depend on its issuer. The issuer is for the other side to check.
+/// Checks the properties of a certificate that do not depend on its issuer. The peer checks the issuer during the TLS
+/// handshake.
 fn check_dates_and_usage(
     certificate: &EndEntityCert<'_>,
     usage: KeyUsage,
     usage_name: &'static str,
 ) -> Result<(), FileProblem> {
-    // Without CA certificates the verification always fails, but it checks dates and usage before it seeks an issuer.
+    // Verification always fails here, because no CA certificates are given. But webpki checks dates and usage before it
+    // looks for an issuer, so the error still reveals those problems.
     match certificate.verify_for_usage(&[], &[], &[], UnixTime::now(), usage, None, None) {
         Err(webpki::Error::CertExpired { .. }) => Err(FileProblem::Expired),
         Err(webpki::Error::CertNotValidYet { .. }) => Err(FileProblem::NotValidYet),
@@ -170,7 +172,7 @@ fn parse_roots(pem: &[u8]) -> Result<RootCertStore, FileProblem> {
 
 fn parse_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileProblem> {
     let text = String::from_utf8_lossy(pem);
-    // PKCS#8 marks an encrypted key in the first way, PKCS#1 and SEC1 in the second.
+    // The first string marks an encrypted PKCS#8 key. The second marks an encrypted PKCS#1 or SEC1 key.
     if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(FileProblem::EncryptedKey);
     }

@@ -109,7 +109,8 @@ impl ResolvesClientCert for ClientCertificate {
     }
 }
 
-/// A TLS connection that drops the HTTP/2 preface of its user if the dialer has already sent the preface.
+/// A TLS connection on which the dialer may have already sent the HTTP/2 preface. In that case, the stream discards the
+/// preface that the HTTP/2 client writes, so that it is not sent twice.
 struct DialedStream {
     stream: TlsStream<BufReader<TcpStream>>,
     bytes_to_skip: usize,

@@ -1,4 +1,4 @@
-//! Turns a dialer's failed handshake into a message with cause and remedy.
+//! Turns a failed TLS handshake of an outgoing connection into an error message with cause and remedy.
 
 use std::io;
 
@@ -36,7 +36,8 @@ pub(crate) fn explain_failed_handshake(error: &io::Error, port: Port) -> io::Err
 
 fn explain_server_certificate(problem: &CertificateError, flags: &str) -> String {
     match problem {
-        // The signature is bad if the trusted CA has the same name as the server's CA, but another key.
+        // `BadSignature` also indicates an unknown CA: it occurs if a trusted CA has the same name as the server's CA,
+        // but a different key.
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             format!("the server's certificate is signed by an unknown CA: give that CA's certificate with {flags}-ca")
         }

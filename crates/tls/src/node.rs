@@ -60,7 +60,8 @@ impl NodeTls {
         NodeTls::load(files, mode, Requirements::Host { address: advertised.to_owned() })
     }
 
-    /// Loads the files of a gateway or an operator. Both only dial hosts, so any client certificate of the CA will do.
+    /// Loads the TLS files of a gateway or an operator. Both connect to hosts only as clients, so any client
+    /// certificate that the CA has signed is sufficient.
     pub fn for_caller(files: &NodeFiles, mode: NodeTlsMode) -> Result<NodeTls, TlsError> {
         NodeTls::load(files, mode, Requirements::Client)
     }

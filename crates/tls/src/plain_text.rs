@@ -18,7 +18,7 @@ pub const TLS_REQUIRED: &str = "this port requires TLS";
 const GRPC_UNAVAILABLE: HeaderValue = HeaderValue::from_static("14");
 const GRPC: &str = "application/grpc";
 
-/// Answers every request on the connection with an error. The caller must limit the time.
+/// Answers every request on the connection with an error. Has no timeout, so the caller must apply one.
 pub(crate) async fn refuse(connection: TcpStream, port: Port) {
     let service = service_fn(move |request| ready(Ok::<_, Infallible>(refusal(&request, port))));
     let mut builder = Builder::new(TokioExecutor::new());

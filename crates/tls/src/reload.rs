@@ -13,7 +13,8 @@ use parking_lot::Mutex;
 use crate::TlsError;
 use crate::credentials::{Contents, Credentials, Files};
 
-/// Time between two readings of the files. A change takes effect at the second reading that sees it.
+/// Time between two readings of the files. Changed files take effect once two readings in a row return the same
+/// contents.
 const READ_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The newest valid credentials. The reloading thread ends soon after this value is dropped.
@@ -90,7 +91,8 @@ impl Watcher {
         if reading.as_ref() == Ok(&self.in_use) {
             return Ok(None);
         }
-        // Invalid files are parsed again at each reading, because a certificate that is not valid yet becomes valid.
+        // Parse invalid files again at each check, even if they have not changed. A certificate whose validity has not
+        // begun yet becomes valid later.
         match reading.and_then(|contents| Ok((self.files.parse(&contents)?, contents))) {
             Ok((credentials, contents)) => {
                 self.in_use = contents;

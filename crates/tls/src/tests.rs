@@ -1,4 +1,4 @@
-//! Tests of handshakes on loopback, and the files and servers that the tests of this crate share.
+//! Tests TLS handshakes on loopback. Also provides the files and servers that all tests of this crate share.
 
 mod files;
 
@@ -69,7 +69,7 @@ async fn serve_clients(files: &NodeFiles, client_ca: Option<PathBuf>) -> String 
     serve(|listener| tls.incoming(vec![listener], PlainText::Refuse)).await
 }
 
-/// Makes one call the way a gateway calls a host. A failure to connect starts with "not sent".
+/// Makes one call the way a gateway calls a host. If connecting fails, the returned error text starts with "not sent".
 async fn call(network: &Network, address: &str) -> Result<(), String> {
     let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
     let channel = network.connect_lazy_coalescing(&endpoint, Duration::from_secs(5));

@@ -6,9 +6,10 @@
 //! | lists the node | not valid for it | the other hosts are asked, because the node may have moved |
 //! | does not list the node, or does not exist yet | any | the other hosts are asked |
 //!
-//! Asking is necessary because a host gets its table over these same streams. A host with an old table would otherwise
-//! refuse the leader that could update the table. Accepting unlisted callers instead would make the check useless,
-//! because a caller could claim a random id. The caller is refused unless another host reports a matching address.
+//! A host must ask other hosts because its own cluster table may be old, and table updates arrive over the streams that
+//! are checked here. Without asking, the host would refuse the very leader that could update its table. Accepting
+//! unlisted callers instead would make the check useless, because a caller could claim a random id. The caller is
+//! refused unless another host reports a matching address.
 //!
 //! An unlisted caller is checked only when it sends more than the hello. `conclave doctor` sends only a hello, with a
 //! random id. A plain-text caller has no certificate and is not checked; the listener decides whether to admit it.
@@ -23,7 +24,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::handshake::HandshakeError;
 
-/// Time that the other hosts get to report an address. Shorter than the caller's timeout for the handshake.
+/// Timeout for asking other hosts for a calling node's address. Shorter than that node's timeout for the handshake.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Source of the addresses of the cluster's nodes.
@@ -40,7 +41,8 @@ pub(crate) struct CallerCheck {
     warnings: WarningLimit,
 }
 
-/// The postponed check of a caller that this host's table did not list at the hello.
+/// A postponed certificate check, for a calling node that was not in this host's cluster table when the node sent its
+/// hello message.
 pub(crate) struct PendingCheck {
     check: Arc<CallerCheck>,
     node: NodeUuid,
@@ -52,7 +54,8 @@ impl CallerCheck {
         Arc::new(CallerCheck { directory, warnings: WarningLimit::default() })
     }
 
-    /// Checks a caller that claims to be `node`. Returns a check to run later if the table does not list the node.
+    /// Checks the certificate of a caller that claims to be `node`. If the cluster table does not list the node,
+    /// returns the check for running later instead.
     pub async fn at_hello(
         self: &Arc<Self>,
         node: NodeUuid,
@@ -112,7 +115,7 @@ mod tests {
             self.listed.map(str::to_owned)
         }
 
-        /// Never ends, like the answers of a cluster in which one host is silent.
+        /// Returns a stream that never ends, as if one host of the cluster never answered.
         fn reported_addresses(&self, _: NodeUuid) -> BoxStream<'static, String> {
             stream::iter(self.reported.map(str::to_owned)).chain(stream::pending()).boxed()
         }

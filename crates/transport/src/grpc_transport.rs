@@ -148,7 +148,8 @@ impl PeerTransport for GrpcTransport {
             {
                 return;
             }
-            // This node's own transport has stopped, which says nothing about the other node.
+            // The watch ended because this node's own transport has stopped. That does not mean that the other node is
+            // gone, so never return.
             std::future::pending().await
         })
     }

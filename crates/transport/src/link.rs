@@ -7,9 +7,9 @@
 //! Calls wait only during the first connection attempt. While the stream is down they fail at once, so callers never
 //! wait for a dead node. A stream reconnects only when there are calls for it, or while a caller watches the node.
 //!
-//! A watched node counts as gone if its connection is lost and its address then refuses a new one. The operating system
-//! does both at once for a process that has ended. A healthy node accepts the new connection, and an unreachable
-//! machine does not answer.
+//! A watched node counts as gone if its connection is lost and its address then refuses a new connection. When a
+//! process ends, its operating system immediately closes its connections and refuses new ones. In contrast, a healthy
+//! node accepts the new connection, and an unreachable machine does not answer.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -56,12 +56,14 @@ struct LinkState {
     /// Notified whenever a caller sends a call. If the stream is not connected, the stream's task wakes up and
     /// connects.
     wanted: Notify,
-    /// Changes each time that the node is found to be gone. The stream stays connected while there are receivers.
+    /// Notifies its receivers each time that the peer's process is found to have ended. While any receiver exists, the
+    /// stream to the peer is kept connected, even without calls.
     gone: watch::Sender<()>,
 }
 
 impl LinkHandle {
-    /// Returns a receiver that changes when the node is next found to be gone.
+    /// Returns a receiver that is notified the next time the peer's process is found to have ended: its connection is
+    /// lost, and its address refuses a new one.
     pub fn watch_node(&self) -> watch::Receiver<()> {
         let gone = self.state.gone.subscribe();
         self.state.wanted.notify_one();
@@ -89,7 +91,7 @@ pub(crate) struct LinkContext {
     pub cancelled: CancellationToken,
 }
 
-/// The task behind a [`LinkHandle`].
+/// Background task that maintains the stream to a peer, and sends the calls submitted through a [`LinkHandle`].
 pub(crate) struct Link {
     target: PeerAddress,
     lane: Lane,
@@ -206,7 +208,8 @@ impl Link {
             .keep_alive_while_idle(true);
         let connected = options.network.connect(&endpoint).await;
         connected.map_err(|error| {
-            // A refusal alone is not enough: a firewall may always refuse connections in this direction.
+            // Report the node as gone only if it refuses a connection shortly after an established one was lost. A
+            // refusal alone proves nothing, because a firewall may always refuse connections in this direction.
             let was_just_connected = self.lost_at.is_some_and(|at| at.elapsed() < options.connect_timeout);
             if was_just_connected && is_connection_refused(&error) {
                 self.state.gone.send_replace(());

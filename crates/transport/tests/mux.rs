@@ -296,7 +296,8 @@ async fn calls_fail_after_the_transport_is_shut_down() {
 async fn watched_node_is_gone_once_its_connection_closes_and_its_address_refuses() {
     let (ann, bob) = pair().await;
     let gone = ann.transport.wait_until_gone(bob.at(Some(BOB)));
-    // Watching alone opens the connection, and its handshake carries the clock.
+    // `wait_until_gone` opens a connection to Bob without any call. Bob's clock reading arrives in the handshake, so a
+    // reading shows that the connection is open.
     until(|| ann.transport.clocks().reading(BOB).is_some()).await;
     bob.stop().await;
     tokio::time::timeout(DEADLINE, gone).await.expect("the node is reported as gone");
@@ -315,7 +316,8 @@ async fn watched_node_is_not_gone_after_a_lost_connection_if_it_accepts_a_new_on
         () = until(|| ann.transport.clocks().reading(BOB).is_some()) => {}
     }
     drop((from_ann, to_bob));
-    // The second attempt proves that the transport has judged the first one.
+    // Accept two reconnects. The second one proves that the transport has finished deciding, after the first one,
+    // whether the node is gone.
     for _ in 0..2 {
         tokio::time::timeout(DEADLINE, relay.accept()).await.expect("the watcher reconnects").unwrap();
     }

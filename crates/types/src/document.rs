@@ -30,7 +30,7 @@ pub struct RequiredClock {
 /// The clock ranges that an update adds, and the clocks that it depends on.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct UpdateClocks {
-    /// One non-empty range per client, sorted by client.
+    /// The added clock ranges: one non-empty range per Yjs client, sorted by client id.
     pub added: Vec<AddedClocks>,
     /// Clocks that the document must have reached before the update can be applied: at most one per client, sorted by
     /// client. Dependencies that `added` already implies are omitted. For example, adding clocks `5..8` of a client

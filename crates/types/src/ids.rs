@@ -52,7 +52,7 @@ pub struct RoomNumber(pub u64);
 pub struct RoomKeyNumber(pub u32);
 
 impl RoomKeyNumber {
-    /// The highest number that a room issues. A written key has 31 bits for its number.
+    /// The highest number that a room issues. The text form of a room key has only 31 bits for the number.
     pub const MAX: RoomKeyNumber = RoomKeyNumber(u32::MAX >> 1);
 }
 

@@ -147,7 +147,7 @@ pub const MAX_SUBSCRIPTIONS: usize = 1_000;
 /// Maximum number of writes, and of conditions, in one commit.
 pub const MAX_COMMIT_WRITES: usize = 128;
 pub const MAX_COMMIT_CONDITIONS: usize = 128;
-/// Maximum encoded size of a commit request. A subscriber gets all events of a commit in one message.
+/// Maximum encoded size of a commit request. All events of a commit must fit into one message to a subscriber.
 pub const MAX_COMMIT_BYTES: usize = 512 << 10;
 /// Maximum number of records that a commit touches. Each condition, each sent item, each acknowledged or nacked delivery
 /// and each other write counts as one record. No other command of the shard runs while a commit is applied.
@@ -177,7 +177,8 @@ pub const STATE_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;
 pub const MAX_SECRET_BYTES: usize = 64 << 10;
 /// Maximum number of secrets in a room. They are listed in one response.
 pub const MAX_SECRETS: usize = 1_000;
-/// Maximum number of room keys and open invites in a room. Creating a key reads a small record of each.
+/// Maximum number of room keys and open invites in a room. Creating a key reads one small record for every existing key
+/// and invite.
 pub const MAX_ROOM_KEYS: usize = 1_000;
 /// Allowed range for the lifetime of a room key that expires.
 pub const ROOM_KEY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=3_653 * 24 * 60 * 60 * 1_000;
@@ -188,7 +189,7 @@ pub const INVITE_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60
 pub const MAX_ROOM_KEY_LOOKUPS: usize = 512;
 /// Maximum number of projects in a cluster.
 pub const MAX_PROJECTS: usize = 10_000;
-/// Maximum number of a project's API keys that have not ended.
+/// Maximum number of API keys per project, not counting keys that were revoked or have expired.
 pub const MAX_API_KEYS: usize = 100;
 /// Maximum number of a project's revoked tokens, and of its revoked participants.
 pub const MAX_REVOKED_TOKENS: usize = 2_000;

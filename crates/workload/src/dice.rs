@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 /// Environment variable that fixes a suite's seed, to reproduce a failure.
 const SEED: &str = "CONCLAVE_SEED";
 
-/// A splitmix64 generator. It works well with any seed and is too short to need a library.
+/// A splitmix64 random number generator. It works well with any seed, and takes so few lines that no library is needed.
 #[derive(Debug, Clone)]
 pub struct Dice(u64);
 

@@ -35,7 +35,7 @@ impl Assembly {
     }
 }
 
-/// Content of one element of a document's stream.
+/// Decoded content of one message from a subscription to a document.
 #[derive(Debug)]
 pub enum News {
     /// Yjs updates to apply.

@@ -80,7 +80,7 @@ impl Artifacts {
         self.tests.into_iter().find(|test| test.package == package && test.target == target)
     }
 
-    /// Finds the test with this name, preferring the one in the suites package.
+    /// Finds the test executable named `target`. If several packages have one, prefers the one in the `SUITES` package.
     fn suite(self, target: &str) -> Option<TestExecutable> {
         let tests = self.tests.into_iter().filter(|test| test.target == target);
         tests.min_by_key(|test| test.package != SUITES)
@@ -121,7 +121,8 @@ impl Cargo {
         self.command_with_quick_build_of(Some("release"), subcommand)
     }
 
-    /// If the quick build is switched on, it applies to `profile`.
+    /// Builds a `cargo <subcommand>` command. If quick builds are switched on, applies their settings to the cargo
+    /// profile `profile`.
     fn command_with_quick_build_of(&self, profile: Option<&str>, subcommand: &str) -> Command {
         let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         for (name, _) in std::env::vars_os() {
@@ -226,7 +227,7 @@ impl Cargo {
         artifacts.binary("conclave").map(Path::to_owned).context("the build made no binary `conclave`")
     }
 
-    /// Builds the benchmark that compares with other systems, and returns its path.
+    /// Builds the benchmark that compares Conclave with other systems, and returns the path of its binary.
     pub fn build_comparison(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--release", "--locked", "-p", COMPARISON]);

@@ -26,7 +26,8 @@ const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 /// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
-/// Adjusts the modification times of this checkout's sources, if another checkout used the target directory last.
+/// Sets the modification times of this checkout's sources, so that cargo rebuilds those that differ from the sources
+/// last built in `target`. Does nothing if this checkout was the last to use `target`.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
     let note = fs::read_to_string(target.join(NOTE)).unwrap_or_default();
     if note.lines().next() == Some(&root.display().to_string()) {

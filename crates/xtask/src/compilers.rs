@@ -55,7 +55,7 @@ mod tests {
 
     use super::*;
 
-    /// Compiles `source` as the crate does, and returns the name of the object.
+    /// Compiles `source` through the wrapper, as the RocksDB crate's build does. Returns the name of the object file.
     fn compile(folder: &Path, source: &str) -> String {
         let object = format!("{}.o", source.replace('/', "-"));
         let mut compiler = Command::new("bash");

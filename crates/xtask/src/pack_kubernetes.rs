@@ -37,7 +37,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     run_in(root, Command::new("helm").args(["package", CHART, "--destination"]).arg(&folder))?;
     let Some(builder) = builder else { return Ok(ExitCode::SUCCESS) };
 
-    // The chart's default tag for the image is its `appVersion`.
+    // Tag the image with the chart's `appVersion`, because the chart uses that tag by default.
     let chart = fs::read_to_string(root.join(CHART).join("Chart.yaml"))?;
     let version = chart.lines().find_map(|line| line.strip_prefix("appVersion: "));
     let version = version.context("Chart.yaml has no appVersion")?.trim_matches('"');
@@ -58,8 +58,9 @@ fn build_with_docker(root: &Path, version: &str, archive: &Path) -> Result<()> {
     run_in(root, Command::new("docker").args(["save", &tag, "--output"]).arg(archive))
 }
 
-/// Builds the Dockerfile's last stage without a registry of images. This machine builds the binary, and the base is a
-/// minimal Debian of this machine's release, so that the binary finds the libraries that it was linked with.
+/// Builds the Dockerfile's last stage without pulling from an image registry. The binary is built on this machine. The
+/// base image is therefore a minimal system of the same Debian release, which has the libraries that the binary was
+/// linked with.
 fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> {
     let system = fs::read_to_string("/etc/os-release").context("--without-docker needs Debian")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
@@ -76,7 +77,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(binary).arg("conclave"))?;
     run_in(&context, Command::new("mmdebstrap").args(["--variant=minbase", release, "base.tar"]))?;
 
-    // The driver `vfs` mounts nothing, so the store can be deleted like any folder.
+    // The storage driver `vfs` mounts nothing, so buildah's image store can be deleted like any folder.
     let buildah = |arguments: &[&str]| {
         let mut command = Command::new("buildah");
         command.args(["--storage-driver", "vfs", "--root"]).arg(work.join("store"));

@@ -21,7 +21,7 @@ const PACKAGE: &str = "conclave-mesh-cli";
 #[derive(Debug, PartialEq, Eq)]
 struct CrossCompiler {
     target: &'static str,
-    /// Start of the names of its programs, before `gcc` and `strip`.
+    /// Prefix of the toolchain's program names, such as `x86_64-w64-mingw32-` for `x86_64-w64-mingw32-gcc`.
     prefix: &'static str,
     debian_packages: &'static str,
 }
@@ -58,7 +58,8 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     }
     if let Some(CrossCompiler { prefix, .. }) = compiler {
         let name = target.replace('-', "_");
-        // `CC` may name this machine's compiler; the variable with the target in its name takes precedence.
+        // The `CC` variable may name the compiler for this machine. Set `CC_{target}`, which takes precedence, to the
+        // cross compiler.
         build.env(format!("CC_{name}"), format!("{prefix}gcc"));
         build.env(format!("CARGO_TARGET_{}_LINKER", name.to_uppercase()), format!("{prefix}gcc"));
     }
@@ -69,7 +70,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 /// Packs a built binary with the licence, and prints the paths of the archive and the checksum.
 pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     let name = format!("{BINARY}-{}-{target}", env!("CARGO_PKG_VERSION"));
-    // The files are made in a folder of their own, so that the output folder never holds incomplete ones.
+    // Create the files in a temporary folder, so that the output folder never holds incomplete files.
     let work = cargo.packages().join(format!("{name}.next"));
     if work.exists() {
         fs::remove_dir_all(&work).with_context(|| format!("cannot remove {}", work.display()))?;
@@ -100,7 +101,8 @@ fn named_target(arguments: &[String]) -> Result<Option<&str>> {
     }
 }
 
-/// Returns the compiler with which `host` builds for `target`, or `None` if the host's own compiler does.
+/// Returns the cross compiler that `host` needs to build for `target`, or `None` if the host's native compiler is
+/// enough.
 fn cross_compiler(host: &str, target: &str) -> Result<Option<&'static CrossCompiler>> {
     let is_mac = |triple: &str| triple.ends_with("-apple-darwin");
     if host == target || (is_mac(host) && is_mac(target)) {

@@ -53,7 +53,8 @@ pub const IDENTITY: Pins = Pins {
     folder: "tests/identity",
     files: &["package.json", "package-lock.json"],
 };
-/// The official MCP inspector with the Node that runs it, and the MCP SDK for Python, for the `mesh_team` suite.
+/// Pinned packages for the `mesh_team` suite: the official MCP inspector, the Node.js version that runs it, and the MCP
+/// SDK for Python.
 pub const MCP: Pins = Pins {
     name: "mcp",
     variable: "CONCLAVE_MCP",

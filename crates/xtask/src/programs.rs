@@ -15,7 +15,8 @@ use crate::{bounded, setup};
 
 const INSTALLER: &str = "micromamba";
 const CHANNEL: &str = "conda-forge";
-/// Time limit for installing one program. Each program is a download of about 7 MB, and the channel's index is larger.
+/// Time limit for installing one program. The installer downloads about 7 MB for the program, and more than that for
+/// the package index of conda-forge.
 const INSTALL_LIMIT: Duration = Duration::from_secs(3 * 60);
 /// Marker file that is written after an installation succeeds, so that an interrupted installation is repeated.
 const INSTALLED: &str = ".installed";

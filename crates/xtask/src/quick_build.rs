@@ -26,7 +26,8 @@ const WAITING: [&str; 7] = [
 
 /// Wrapper around the compiler that builds test executables without optimisation. A cargo profile cannot do this,
 /// because it gives a crate's library and its tests the same settings. Without optimisation, the compiler would turn
-/// debug assertions on by default. The wrapper puts its own setting first, so that a profile can still turn them on.
+/// debug assertions on by default, so the wrapper turns them off. That flag comes before cargo's flags, so that a
+/// profile can still turn them on.
 ///
 /// The script needs bash. Debian's `sh` drops variables with a hyphen in their name, and cargo sets such variables.
 const WRAPPER: &str = r#"#!/usr/bin/env bash
@@ -44,7 +45,8 @@ pub struct QuickBuild {
 }
 
 impl QuickBuild {
-    /// Returns `None` unless the environment asks for the quick build.
+    /// Sets up a build with little optimisation, which compiles faster. Returns `None` unless `CONCLAVE_QUICK_BUILD` is
+    /// set.
     pub fn if_wanted(tools: &Path) -> Result<Option<QuickBuild>> {
         if std::env::var_os(VARIABLE).is_none() {
             return Ok(None);

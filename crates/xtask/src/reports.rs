@@ -81,12 +81,13 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
 
 /// Default number of items in a run of the worker chain.
 const CHAIN_ITEMS: u64 = 100_000;
-/// Time limit of a run of the worker chain: a fixed part, and a part for each item. Both are above the test's own
-/// limits, so that a test that is too slow can still print its logs.
+/// Fixed part of the time limit for `cargo xtask chain`; `EACH_CHAIN_ITEM` is added per item. Both parts are above the
+/// test's own time limits, so that a test that is too slow can still print its logs.
 const AROUND_CHAIN: Duration = Duration::from_secs(300);
 const EACH_CHAIN_ITEM: Duration = Duration::from_millis(5);
 
-/// `cargo xtask chain --items N`
+/// Implements `cargo xtask chain --items N`, a long test that passes items through a chain of workers while it kills
+/// workers, hosts and gateways.
 pub fn chain(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let items = number("--items", CHAIN_ITEMS, arguments)?;
     let run = LongTestRunOptions {
@@ -108,7 +109,7 @@ const FUZZ_MINUTES: u64 = 10;
 /// last inputs and to wait for hung workers.
 const AROUND_FUZZ: Duration = Duration::from_secs(600);
 
-/// `cargo xtask fuzz --minutes N --seed S`
+/// Runs the fuzzer for the command `cargo xtask fuzz --minutes N --seed S`.
 pub fn fuzz(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (minutes, seed) = parse_minutes_and_seed(FUZZ_MINUTES, arguments)?;
     // Without `--seed`, derive the seed from the current time, so that this run tries new inputs. `cargo xtask test`

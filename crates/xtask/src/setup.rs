@@ -143,8 +143,9 @@ impl Installer {
     }
 }
 
-/// Installs as many of the packages as possible. `apt-get install` installs nothing if it does not know one name, and
-/// systems that derive from Debian lack some of Debian's names. After a failure, each package is therefore tried alone.
+/// Installs as many of the packages as possible. `apt-get install` installs nothing if even one name is unknown, and
+/// systems that derive from Debian lack some of Debian's packages. After a failure, each package is therefore tried
+/// alone.
 fn install(installer: Installer, packages: &[&str], mut shell: impl FnMut(&str) -> Result<()>) {
     let mut succeeds = |command: &str| shell(command).inspect_err(|error| eprintln!("{error:#}")).is_ok();
     let [update, install_all] = apt_commands(installer, packages);
@@ -230,7 +231,8 @@ fn has_keychain() -> bool {
     ["gnome-keyring-daemon", "dbus-daemon", "dbus-send"].into_iter().all(on_path)
 }
 
-/// True if `python3 -m venv` works. Debian has the module `ensurepip`, which that command needs, in a separate package.
+/// True if `python3 -m venv` works. That command needs the module `ensurepip`, which Debian ships in a separate
+/// package.
 fn has_python_venv() -> bool {
     let mut python = Command::new("python3");
     python.args(["-c", "import ensurepip"]).stderr(Stdio::null()).status().is_ok_and(|status| status.success())

@@ -56,7 +56,8 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     // Build the fault-injection binary first and the normal binary last, because both builds write to the same path.
     let faults = run.build(Build::Faults)?;
     let product = if faults.is_some() { run.build(Build::Product)? } else { None };
-    // The simulation starts only now. The builds leave it no CPU time, so its seeds would seem to hang.
+    // Start the simulation only after the builds. The builds use all CPU time, so a simulation running beside them
+    // would seem to hang.
     let simulated = thread::scope(|scope| {
         let simulation = scope.spawn(|| simulation::run(cargo, filters, deadline));
         if let Some((product, faults)) = product.zip(faults) {

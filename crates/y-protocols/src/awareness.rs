@@ -166,8 +166,9 @@ enum Reduction {
     Never,
     /// Holds the shrunken awareness state, which has not been sent to the editor yet.
     Untold(Vec<u8>),
-    /// The shrunken awareness state was sent to the editor, and is never sent again. An application may react by
-    /// publishing its full state again, and answering each time would loop forever.
+    /// The shrunken awareness state was sent back to the editor, and is never sent again. The editor's application may
+    /// react by publishing its full state again. If the gateway sent the shrunken state each time, the two would loop
+    /// forever.
     Told,
 }
 

@@ -18,7 +18,8 @@ pub enum Provider {
 }
 
 impl Provider {
-    /// Classifies a Hocuspocus provider by the `version` in its token message.
+    /// Determines the kind of Hocuspocus provider. The result depends only on whether the provider's token message has
+    /// a `version`.
     pub fn of(version: Option<&str>) -> Provider {
         if version.is_some() { Provider::Versioned } else { Provider::Unversioned }
     }

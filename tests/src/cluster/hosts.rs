@@ -22,8 +22,8 @@ impl Cluster {
     }
 
     /// Starts one more host on loopback, with an empty data folder and the environment of host 0, and returns the
-    /// host's index. `flags` must say how the host finds the cluster. The gateway gets the host's address at its next
-    /// start, so that the gateway also starts after all founders are gone.
+    /// host's index. `flags` must say how the host finds the cluster. Also adds the host to the gateway's `--hosts`
+    /// flag, so that a restarted gateway finds the cluster even after all original hosts are gone.
     pub fn start_new_host(&mut self, flags: &[&str]) -> Result<usize> {
         let index = self.hosts.len();
         let name = format!("host-{index}");
@@ -107,7 +107,7 @@ impl Cluster {
     /// Waits until nothing is left to move, and every Raft group has all its replicas as voters that have caught up.
     /// A host may be down if it holds no replicas.
     pub async fn wait_until_settled(&self) -> Result<()> {
-        // Replicas move only at the latest feature level.
+        // The cluster does not move replicas until it has reached the latest feature level.
         self.wait_for_latest_feature_level().await?;
         eventually("a cluster with nothing left to move", || async {
             let moves = self.moves().await?;

@@ -12,7 +12,8 @@ use serde_json::Value;
 pub struct Answer {
     pub status: u16,
     pub headers: HeaderMap,
-    /// The body. For server-sent events, the data of the JSON-RPC response among them, if there is one.
+    /// The body. If the body consists of server-sent events, only the data of the event that holds the JSON-RPC
+    /// response, if there is one.
     pub text: String,
     /// `text` as JSON, or null if it is not JSON.
     pub json: Value,
@@ -38,10 +39,11 @@ impl Answer {
         Ok(self.json)
     }
 
-    /// Returns a tool's answer as `Ok`, or its tool error as `Err`. The outer error stands for any other answer.
+    /// Returns `Ok(Ok(_))` with a tool's answer, or `Ok(Err(_))` with a tool's error. Returns `Err` if the response is
+    /// not the result of a tool.
     pub fn tool_outcome(self) -> Result<Result<Value, Value>> {
         let response = self.expect_status(200)?;
-        // Only the text holds both answers and errors: an error has no `structuredContent`.
+        // Read the result's text content, which both answers and errors have. An error has no `structuredContent`.
         let Some(text) = response["result"]["content"][0]["text"].as_str() else {
             bail!("no result of a tool: {response}");
         };

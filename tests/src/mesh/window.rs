@@ -15,11 +15,12 @@ use serde_json::{Value, json};
 
 use super::answer::Answer;
 
-/// The version of MCP that a window speaks unless it is given another.
+/// The MCP version that a `Window` (a test client) uses by default.
 pub const NEWEST_PROTOCOL: &str = "2026-07-28";
 
-/// A client of one gateway, over HTTP/1.1 without TLS. It never retries and has no time limit. Dropping the future of
-/// a call closes the call's connection. Clones are the same window and share their connections.
+/// A simulated editor window: a client of one gateway, over HTTP/1.1 without TLS. It never retries and has no time
+/// limit. Dropping the future of a call closes the call's connection. Clones act as the same window and share their
+/// connections.
 #[derive(Clone)]
 pub struct Window {
     client: Client<HttpConnector, Full<Bytes>>,
@@ -32,7 +33,8 @@ pub struct Window {
 }
 
 impl Window {
-    /// Creates a window with a name of its own and without a slot. An empty key sends no `Authorization`.
+    /// Creates a client that acts as one editor window. The window gets a unique name, but no meshwork or agent. If
+    /// `key` is empty, requests have no `Authorization` header.
     pub fn new(address: &str, key: &str) -> Window {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -46,22 +48,23 @@ impl Window {
         }
     }
 
-    /// Creates a window with a name of its own that speaks for an agent.
+    /// Creates a simulated editor window that has a unique name and acts as `agent`.
     pub fn of_agent(address: &str, key: &str, mesh: &str, agent: &str) -> Window {
         Window::new(address, key).with_slot(mesh, agent)
     }
 
-    /// Returns a window with the same name and connections that speaks for an agent.
+    /// Returns a copy of this window (a test client) that calls as `agent` of the meshwork `mesh`. The copy has the
+    /// same name and shares the connections.
     pub fn with_slot(&self, mesh: &str, agent: &str) -> Window {
         Window { query: vec![format!("mesh={mesh}"), format!("agent={agent}")], ..self.clone() }
     }
 
-    /// Returns the same window as a client of another gateway.
+    /// Returns a copy of this window (a test client) that calls the gateway at `address`.
     pub fn through(&self, address: &str) -> Window {
         Window { address: address.to_owned(), ..self.clone() }
     }
 
-    /// Returns the same window with the parameter `hold`.
+    /// Returns a copy that sends the query parameter `hold`, the longest time for which a call may wait.
     pub fn with_hold(&self, seconds: u32) -> Window {
         let mut window = self.clone();
         window.query.push(format!("hold={seconds}"));
@@ -76,13 +79,14 @@ impl Window {
         window
     }
 
-    /// Returns a window that sends no `Conclave-Window`.
+    /// Returns this client without the header `Conclave-Window`, which identifies an editor window.
     pub fn without_name(mut self) -> Window {
         self.headers.retain(|(name, _)| *name != "conclave-window");
         self
     }
 
-    /// Returns the same window with another version of MCP. It sends no `initialize` and no session id.
+    /// Returns a copy of this client that uses another version of MCP. The copy sends no `initialize` and no session
+    /// id.
     pub fn with_protocol(&self, protocol: &'static str) -> Window {
         Window { protocol, ..self.clone() }
     }
@@ -131,7 +135,7 @@ impl Window {
         window.http(Method::POST, &self.mcp_path(), message.to_string()).await
     }
 
-    /// Frees the agent, as an editor does when it closes.
+    /// Tells the gateway that this window no longer acts as the agent, as an editor does when it closes.
     pub async fn close(&self) -> Result<()> {
         self.http(Method::DELETE, &self.mcp_path(), String::new()).await?.expect_status(204).map(drop)
     }

@@ -58,7 +58,7 @@ pub async fn restart_hosts_one_by_one(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Takes the hosts and the gateway through the three modes of mutual TLS.
+/// Switches the hosts and the gateway to each mode of mutual TLS in turn: `accept`, `prefer` and `require`.
 async fn move_nodes(cluster: &mut Cluster, certificates: &ClusterCertificates, writers: &mut Ledger) -> Result<()> {
     for (host, certificate) in certificates.hosts.iter().enumerate() {
         for (key, value) in certificates.node_environment(certificate) {
@@ -75,7 +75,8 @@ async fn move_nodes(cluster: &mut Cluster, certificates: &ClusterCertificates, w
         cluster.set_gateway_environment(MODE, Some(mode));
         restart_hosts_one_by_one(cluster).await.with_context(|| format!("hosts in mode {mode}"))?;
         restart_gateway(cluster, writers).await.with_context(|| format!("the gateway in mode {mode}"))?;
-        // Every host serves TLS after the first step, so operators can use TLS from then on.
+        // Every host serves TLS after the first step of the migration, so the test's operator commands can use TLS from
+        // then on.
         cluster.call_hosts_with_tls(certificates)?;
     }
     Ok(())

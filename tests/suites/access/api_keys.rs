@@ -1,4 +1,5 @@
-//! Tests of API keys: rotation, the limits of a project's key, and tokens that users sign themselves.
+//! Tests API keys: their rotation, that a project's key cannot act outside its project, and tokens that users sign
+//! themselves.
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -74,7 +75,8 @@ async fn request_sent_after_the_revocation_of_its_key_is_refused(fixture: &Fixtu
     let path = PathAndQuery::from_static(CreateApiKeyRequest::METHOD.path);
     let answer = grpc.client_streaming::<_, _, CreateApiKeyResponse, _>(call, path, MessageCodec::default());
     let revoke_then_send = async {
-        // This round trip gives the gateway time to accept the headers of the other call.
+        // This round trip gives the gateway time to accept the headers of the `CreateApiKey` call before the key is
+        // revoked.
         fixture.caller(&key.text).await?;
         owner.revoke_api_key(request!(RevokeApiKeyRequest { name: &key.name })).await?;
         // The gateway may have ended the call already.
@@ -106,7 +108,7 @@ async fn key_cannot_reach_another_project(fixture: &Fixture) -> Result<()> {
     let owner = fixture.user(&fixture.key).await?;
     let rival = fixture.user(&fixture.other_key).await?;
     let signer = Signer::from_key(&fixture.key)?;
-    // The name has the caller's own project, but the id of this project's key.
+    // The resource name combines `rival`'s own project with the id of a key from `owner`'s project.
     let name = &format!("{OTHER_PROJECT}/apiKeys/{}", signer.key_id);
     refused(rival.rotate_api_key(request!(RotateApiKeyRequest { name: name })).await, KeyNotFound)?;
     refused(rival.revoke_api_key(request!(RevokeApiKeyRequest { name: name })).await, KeyNotFound)?;

@@ -30,8 +30,8 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Opens the connections on the cluster's own gateway; editors only if there is a `kit`. The receive waits on the
-    /// queue `queue_id`, which no other receiver may use.
+    /// Opens the connections on the cluster's own gateway. Opens editors only if `kit` is given. One connection waits
+    /// in a receive call on the queue `queue_id`, which no other receiver may use.
     pub async fn open(fixture: &Fixture, kit: Option<&Kit>, credential: &str, queue_id: &str) -> Result<Connections> {
         let client = fixture.user(credential).await?;
         let gateway = fixture.cluster.address();
@@ -127,8 +127,8 @@ async fn start_waiting_receive(
     Ok(task)
 }
 
-/// Waits for the first event by which an editor learns of the revocation. WebSockets carry the error's message, but not
-/// its reason.
+/// Waits for the first event by which an editor learns of the revocation. Checks the error's message text, because
+/// WebSockets do not carry the `ErrorReason` code.
 async fn wait_for_revocation_of_editor(protocol: Protocol, editor: &mut Editor) -> Result<()> {
     let event = editor.event(if protocol == Protocol::Hocuspocus { "closed" } else { "denied" }).await?;
     ensure!(event["reason"].as_str().is_some_and(|reason| reason.contains("revoked")), "{event}");

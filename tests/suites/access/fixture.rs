@@ -18,7 +18,8 @@ pub const PROJECT_ID: &str = "acme";
 pub const PROJECT: &str = "projects/acme";
 pub const OTHER_PROJECT: &str = "projects/rival";
 
-/// The tests change projects through `managing_gateway`, and use credentials on the cluster's own gateway.
+/// A test cluster with a second gateway, `managing_gateway`. The tests change projects through that gateway, and use
+/// credentials on the cluster's first gateway.
 pub struct Fixture {
     pub cluster: Cluster,
     managing_gateway: Gateway,
@@ -27,7 +28,8 @@ pub struct Fixture {
     pub key: String,
     /// An API key of [`OTHER_PROJECT`].
     pub other_key: String,
-    /// Reserves the port in the issuer URL of identity providers. No test presents a token of that issuer.
+    /// Listener that only reserves the port for the issuer URL of the tests' identity providers. No test presents a
+    /// token from that issuer.
     issuer: TcpListener,
 }
 
@@ -75,7 +77,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Connects to the managing gateway, and waits until that gateway accepts the credential.
+    /// Returns a client of the gateway that the tests use for management calls. Waits until that gateway accepts the
+    /// credential.
     pub async fn manager(&self, credential: &str) -> Result<Client> {
         connect_when_accepted(&self.managing_gateway.address, credential).await
     }
@@ -96,7 +99,7 @@ impl Fixture {
         Ok(client.get_caller(GetCallerRequest {}).await?.caller.unwrap_or_default())
     }
 
-    /// Waits until the cluster's own gateway refuses the credential as revoked.
+    /// Waits until the cluster's first gateway (not `managing_gateway`) refuses the credential as revoked.
     pub async fn wait_until_revoked(&self, credential: &str) -> Result<()> {
         eventually("a refusal", || async { refused(self.caller(credential).await, ErrorReason::TokenRevoked) }).await
     }
@@ -151,7 +154,7 @@ pub fn strings(texts: &[&str]) -> Vec<String> {
 }
 
 async fn create_project_with_key(operator: &Client, project: &str) -> Result<String> {
-    // A new gateway may not know the cluster's feature level or leader yet.
+    // Retry the call, because a new gateway may not know the cluster's feature level or leader yet.
     let create = || async { Ok(operator.create_project(request!(CreateProjectRequest { name: project })).await?) };
     eventually("a project", create).await?;
     Ok(operator.create_api_key(request!(CreateApiKeyRequest { parent: project })).await?.key)

@@ -1,8 +1,9 @@
 //! Calls every method of the public API with every kind of credential.
 //!
-//! The rows come from `METHODS`, which is generated from the descriptor. All cells of a row send the same request. The
-//! valid credential goes last, so its success also shows that no refused call deleted or used up the row's data.
-//! Run with `--nocapture` to see the matrix as a Markdown table.
+//! The test builds a matrix with one row per method and one column per credential. The rows come from `METHODS`, which
+//! is generated from the protobuf descriptor. All cells of a row send the same request. The valid credential goes last,
+//! so its success also shows that no refused call deleted or used up the data that the request needs. Run with
+//! `--nocapture` to see the matrix as a Markdown table.
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -23,7 +24,7 @@ use crate::fixture::{Fixture, OTHER_PROJECT, PROJECT, PROJECT_ID, create_key, no
 use crate::samples::{self, Sample};
 use crate::signer::{HOUR_SECONDS, Signer};
 
-/// The only room of the credentials in the columns "other room" and "invite".
+/// The room to which two credentials of the access matrix are limited: those in the columns "other room" and "invite".
 const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
@@ -82,7 +83,7 @@ struct Credentials {
 /// One call and its expected answer.
 #[derive(Clone)]
 struct Cell {
-    /// Empty for a call without an `authorization` header.
+    /// The caller's token or key; empty for a call without an `authorization` header.
     credential: String,
     /// If set, the request is a frame of a session in this room.
     session_room: Option<String>,
@@ -132,7 +133,8 @@ impl Credentials {
         });
         let short_frame = short_call.clone().filter(|_| is_frame).map(|cell| cell.in_session(room));
         let other_room_frame = Cell::new(&self.other_room, Some(OtherRoom)).in_session(&format!("rooms/{OTHER_ROOM}"));
-        // An invite may ask for its own description. RedeemInvite is refused here, because it names another room.
+        // A caller whose credential is an invite may only call the method that describes the caller. Even RedeemInvite
+        // is refused here, because the sample request names a different room than the invite.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);
 

@@ -25,7 +25,7 @@ const LIMIT: Duration = Duration::from_secs(2);
 const GIVE_UP_AFTER: Duration = Duration::from_secs(15);
 /// The gateway's `min_socket_age`: the gateway delays the close of a younger WebSocket, to slow down reconnects.
 const MIN_SOCKET_AGE: Duration = Duration::from_secs(5);
-/// Allowance for rounding when the test converts the end of a key from the wall clock to an `Instant`.
+/// Allowance for rounding when the test converts a key's expiry time from the wall clock to an `Instant`.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -65,7 +65,8 @@ enum Revocation {
     Rotation(RotateApiKeyRequest),
 }
 
-/// Runs every kind of revocation while a bystander stays connected, and returns the revoked credentials.
+/// Runs every kind of revocation while a client with an unrevoked token stays connected. Returns the revoked
+/// credentials.
 async fn revoke_in_every_way(fixture: &Fixture, kit: Option<&Kit>, stage: &str) -> Result<Vec<String>> {
     let owner = fixture.manager(&fixture.key).await?;
     let victims = create_victims(fixture, &owner, stage).await?;
@@ -146,7 +147,8 @@ async fn measure(owner: &Client, revocation: Revocation, mut connections: Connec
 }
 
 impl Revocation {
-    /// Sends the request. Returns the time of the response, or for a rotation the end of the overlap.
+    /// Sends the revocation request, and returns the time from which the credential is revoked. That is the time of the
+    /// response, except for a key rotation, where it is the old key's end time.
     async fn send(self, owner: &Client) -> Result<Instant> {
         match self {
             Revocation::Key(request) => owner.call(request).await.map(|_| ())?,

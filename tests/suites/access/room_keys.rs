@@ -1,5 +1,5 @@
-//! Tests that room keys and invites can take the form of other products' credentials: parc's room, agent and view
-//! tokens, and the `mc_` keys and `mc_inv_` invites of agents.
+//! Tests that room keys and invites can imitate the credential formats of other products: the room, agent and view
+//! tokens of sync.parc.land, and the `mc_` keys and `mc_inv_` invites that AI agents use.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
@@ -101,13 +101,15 @@ async fn recreated_room_refuses_old_keys(fixture: &Fixture, owner: &Client) -> R
     let old = fixture.user(&owner.create_room_key(create_key.clone()).await?.key).await?;
     owner.delete_room(request!(DeleteRoomRequest { name: room })).await?;
     eventually("the room again", create_room).await?;
-    // Both keys are the first of their room, so only the room's uid tells them apart.
+    // The old and the new key both have the first key number of a room with this name. Only the uid of the room, which
+    // changed when the room was recreated, tells them apart.
     let new = fixture.user(&owner.create_room_key(create_key).await?.key).await?;
     new.get_room(request!(GetRoomRequest { name: room })).await?;
     refused(old.get_room(request!(GetRoomRequest { name: room })).await, TokenRevoked)
 }
 
-/// Creates a short room key that replaces the participant's earlier key with this prefix.
+/// Creates a room key in the short format (48 hexadecimal digits). The key replaces the participant's earlier key with
+/// this prefix.
 async fn create_parc_token(owner: &Client, prefix: &str, participant: &str, scope: &str) -> Result<String> {
     let request = request!(CreateRoomKeyRequest { parent: ROOM, participant: participant, prefix: prefix });
     let request = CreateRoomKeyRequest { scopes: strings(&[scope]), short: true, replace: true, ..request };

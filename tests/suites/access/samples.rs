@@ -17,13 +17,15 @@ pub struct Sample {
     pub scope: Scope,
     /// True if the request addresses a room that must exist already.
     pub needs_existing_room: bool,
-    /// Set for a list that leaves out what the caller may not read, instead of refusing the call: a listed name.
+    /// A name that the response lists if the caller may read it. Set only for list methods that omit forbidden names
+    /// instead of refusing the call.
     pub filtered_name: Option<&'static str>,
 }
 
 /// Creates `room` and the data that `method` needs, and returns a valid request. Fails if the method has no sample.
 pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: &str) -> Result<Sample> {
-    // The metadata lets the matrix recognize this project's rooms in a response to another project.
+    // Put the project's id into the room's metadata. The access test can then detect this room in a response to a
+    // caller from another project.
     let metadata = [("project".to_owned(), PROJECT_ID.to_owned())];
     client.create_room(request!(CreateRoomRequest { name: room, metadata: metadata })).await?;
     let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {

@@ -67,7 +67,7 @@ pub fn binary(client: u64, bytes: usize) -> Bytes {
     update(client, 0, &[[vec![BINARY, 1, 1, b'b'], content].concat()], &[0])
 }
 
-/// Encodes an element whose parent is a letter instead of a container.
+/// Encodes a Yjs element whose parent is a character of a text instead of a shared type.
 pub fn element_with_a_character_as_parent(client: u64, letter_of: u64) -> Bytes {
     let block = [vec![VALUES, 0], number(letter_of), vec![0, 1, 126]].concat();
     update(client, 0, &[block], &[0])

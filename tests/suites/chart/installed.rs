@@ -29,7 +29,8 @@ impl Installed {
         Ok(installed)
     }
 
-    /// Starts a server that holds these objects. The server has read the file by the time it prints its address.
+    /// Starts a fake Kubernetes API server that serves these manifests. Their temporary file may be deleted on return,
+    /// because the server reads it before it prints its address.
     pub fn holding(kit: &Kit, manifests: &[Value]) -> Result<Installed> {
         let file = NamedTempFile::new()?;
         fs::write(file.path(), manifests.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n"))?;

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::kit::{Kit, chart, kit, output, root};
 use crate::manifest::manifests_of_kind;
 
-/// A case for promtool in which no pod of the release exists, while another cluster is healthy.
+/// A promtool test case in which no pod of this Helm release exists, while another Conclave cluster is healthy.
 const NO_PODS: &str = r#"
 rule_files: [rules.json]
 tests:

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::kit::{golden, kit, values};
 use crate::manifest::{elements, manifests_of_kind, named};
 
-/// Returns the peer that selects all pods of the release whose chart has this name.
+/// Returns a NetworkPolicy peer that selects all pods of the Helm release. `name` is the name of the release's chart.
 fn release_pods(name: &str) -> Value {
     let labels = json!({ "app.kubernetes.io/name": name, "app.kubernetes.io/instance": "conclave" });
     json!({ "podSelector": { "matchLabels": labels } })

@@ -15,7 +15,7 @@ fn packaged_chart_renders_the_same_manifests_as_its_folder() -> Result<()> {
     let archive = fs::read_dir(folder.path())?.next().context("helm package made no file")??.path();
     ensure!(archive.extension().is_some_and(|extension| extension == "tgz"), "{}", archive.display());
 
-    // These values use the chart's files that are no templates: scripts, alert rules and dashboards.
+    // These values make the chart render its non-template files: scripts, alert rules and dashboards.
     let everything = values("everything");
     let arguments = ["--values", &everything, "--set", "monitoring.dashboards.enabled=true"];
     let mut template = Command::new(&kit.helm);

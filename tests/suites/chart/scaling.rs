@@ -12,7 +12,8 @@ use crate::manifest::{elements, environment, manifests_of_kind, named, role};
 
 const ROLLBACK_JOBS: [&str; 2] = ["conclave-after-rollback", "conclave-before-rollback"];
 
-/// Returns the sorted names of the Jobs, without the two that every revision has for rollbacks.
+/// Returns the sorted names of the Kubernetes Jobs, except the two rollback Jobs that every revision of the Helm
+/// release has.
 fn jobs(manifests: &[Value]) -> Vec<&str> {
     let names = manifests_of_kind(manifests, "Job").into_iter().filter_map(|job| job["metadata"]["name"].as_str());
     let mut names: Vec<&str> = names.filter(|name| !ROLLBACK_JOBS.contains(name)).collect();
@@ -76,7 +77,8 @@ fn founders_are_remembered_without_the_record_or_without_the_statefulset() -> Re
         (claims(3), "hosts.count=5", Err("set hosts.founders")),
         (claims(3), "hosts.count=5,hosts.founders=3", Ok((3, &[]))),
     ] {
-        // The objects lack the annotations by which Helm recognises those of its own release.
+        // Pass `--take-ownership`, because the existing objects lack the annotations that mark them as part of the Helm
+        // release.
         let rendered = Installed::holding(kit, &objects)?.install(kit, &["--take-ownership", "--set", change]);
         match expected {
             Ok((count, names)) => {
@@ -128,7 +130,8 @@ const FAKE_CONCLAVE: &str = r#"conclave() {
 
 #[test]
 fn hook_scripts_drain_resume_and_remove_only_the_hosts_that_change() -> Result<()> {
-    // Each row has the script, the hosts in the cluster, the installed count and the wanted count.
+    // Each row has a script, three host counts, the expected `conclave node` calls, and whether the script succeeds.
+    // The counts are the hosts in the cluster, the hosts that Helm has installed, and the hosts wanted.
     for (script, counts, calls, succeeds) in [
         ("before", [3, 3, 3], "", true),
         ("before", [3, 3, 5], "resume --if-known h-3 h-4\n", true),

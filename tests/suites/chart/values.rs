@@ -1,4 +1,4 @@
-//! Checks the refusals of invalid values, and the notes of an installation.
+//! Checks that the Helm chart refuses invalid values, and checks the notes that Helm prints after an installation.
 
 use anyhow::{Context, Result, ensure};
 

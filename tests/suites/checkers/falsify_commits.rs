@@ -97,7 +97,7 @@ fn count_result_twice(history: &mut History) -> Option<()> {
     })
 }
 
-/// Returns the first acknowledged commit of a worker.
+/// Returns the first acknowledged commit with which a worker completed a queue delivery.
 fn first_completion(history: &mut History) -> Option<&mut Commit> {
     let mut commits = history.commits.commits.iter_mut();
     commits.find(|commit| commit.delivery().is_some() && commit.acknowledged_revisions().is_some())

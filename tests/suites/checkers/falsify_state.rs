@@ -1,6 +1,7 @@
 //! Mutations of the key-value state in a valid history, each simulating a bug in the cluster.
 //!
-//! They change only the first room, which keeps all its changes, so that the checker skips no comparison.
+//! The mutations change only the first room. That room keeps its whole history of changes, so the checker skips no
+//! comparison there.
 
 use conclave_workload::history::{Answer, Call, ChangeKind, EntryChange, History, Operation, Outcome};
 
@@ -79,7 +80,7 @@ fn first_operation(history: &mut History, is_wanted: impl Fn(&Operation) -> bool
     history.operations.iter_mut().find(|operation| operation.room == 0 && is_wanted(operation))
 }
 
-/// Returns the changes that a watcher received after one of its snapshots; at least one.
+/// Returns the first non-empty list of changes that a watcher received after a snapshot.
 fn watched_changes(history: &mut History) -> Option<&mut Vec<EntryChange>> {
     let spans = history.watches.iter_mut().filter(|watch| watch.room == 0).flat_map(|watch| &mut watch.spans);
     spans.map(|span| &mut span.changes).find(|changes| !changes.is_empty())

@@ -22,7 +22,8 @@ const ROOMS: usize = 2;
 /// Minimum number of operations of each kind that the history must contain. The test load performs this many within a
 /// few seconds.
 const OPERATIONS: u64 = 40;
-/// Required number of events of each kind around state and commits, such as expiries and lost leases.
+/// Minimum number of times that each rare event of key-value state and commits must occur, such as an expiry or a lost
+/// lease.
 const RARE_EVENTS: u64 = 2;
 
 /// Runs the load on a cluster without faults and returns the history.

@@ -36,9 +36,9 @@ const STAGES: usize = 3;
 /// Smallest number of portions, which gives three kills of each kind. A long run has more portions.
 const FEWEST_PORTIONS: u64 = 9;
 const LARGEST_PORTION: u64 = 3_000;
-/// Time limit for each item, in addition to the time limit of every test.
+/// Time that each item adds to the test's base time limit, `WITHIN`.
 const TIME_PER_ITEM: Duration = Duration::from_millis(4);
-/// Time after which a last stage that finishes no item counts as stuck.
+/// Time without a finished item after which the last worker stage counts as stuck.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(10);
 /// Number of deliveries after which an item is dead-lettered. It is above the default of 10, because the short leases
@@ -85,7 +85,8 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
     let begun = Instant::now();
     for (portion, kill) in (0..portions).zip(Kill::ALL.into_iter().cycle()) {
         let (first, end) = (items * portion / portions, items * (portion + 1) / portions);
-        // Look the leader up now, because the workers could finish a small portion during the lookup.
+        // Look the leader up before sending this portion of the items. During a later lookup, the workers could finish
+        // a small portion, and the kill would interrupt no work.
         let leader = cluster.leader_of(ROOM_ID).await?;
         send_items(client, first..end).await?;
         let finished = wait_until_finished(client, &mut workers, first + 1).await?;
@@ -94,7 +95,7 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
             Kill::Leader => cluster.kill_host(leader).and_then(|()| cluster.start_host(leader))?,
             Kill::Gateway => cluster.restart_gateway()?,
         }
-        // A kill counts only if items were in the chain.
+        // Count the kill in the test report only if some items were still unfinished.
         if finished < end {
             evidence.saw(kill.description());
         }
@@ -111,7 +112,7 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
     evidence.check()
 }
 
-/// Creates the queue of each stage, and lets the room's state hold all results.
+/// Creates the queue of each stage, and raises the room's entry limit so that all results fit.
 async fn prepare_room(client: &Client, items: u64) -> Result<()> {
     let limits = Some(StateLimits { max_entries: DEFAULT_MAX_ENTRIES + items * STAGES as u64, ..Default::default() });
     client

@@ -1,4 +1,5 @@
-//! Checks that the largest commits stop no replica in a room that has as many documents as it may.
+//! Checks that no replica stops when the largest allowed commits are sent to a room with the maximum number of
+//! documents.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -22,7 +23,8 @@ use crate::{HOSTS, ROOM, ROOM_ID, WITHIN, commit_of, with_room};
 const DOCUMENTS: usize = MAX_DOCUMENTS_PER_ROOM as usize;
 /// Size of each value and message. 128 of them come close to the 512 KiB that a commit may have.
 const PAYLOAD_BYTES: usize = 4_000;
-/// Number of items in each send, with which the commit of sends touches as many records as a commit may.
+/// Number of items in each send. A commit with the maximum number of such sends touches exactly the maximum number of
+/// records.
 const ITEMS_PER_SEND: usize = MAX_COMMIT_RECORDS / MAX_COMMIT_WRITES;
 const QUEUE: &str = "queues/jobs";
 
@@ -41,7 +43,8 @@ async fn commits_of_128_writes_of_each_kind_stop_no_replica_in_a_room_with_10000
         commit_128_writes(client, "updates", |number| push(number, &second_update)).await?;
         require_refusal_of_new_document(client, &first_update).await?;
 
-        // `make_leader` first requires that no replica has stopped and that each has applied the whole log.
+        // Make each host the leader in turn, and check its copy of the room. `make_leader` also checks that no replica
+        // has stopped and that each has applied the whole log.
         for host in 0..HOSTS {
             site.make_leader(host, ROOM_ID).await?;
             eventually("the room's content", || require_expected_content(client)).await?;
@@ -53,7 +56,8 @@ async fn commits_of_128_writes_of_each_kind_stop_no_replica_in_a_room_with_10000
     .await;
 }
 
-/// Commits 128 writes, and requires that each took a later revision of the commit than the write before it.
+/// Commits 128 writes, and checks that their revisions strictly increase and lie within the commit's range of
+/// revisions.
 async fn commit_128_writes(client: &Client, what: &str, write: impl FnMut(usize) -> Kind) -> Result<()> {
     let response = client.commit(commit_of((0..MAX_COMMIT_WRITES).map(write))).await;
     let response = response.with_context(|| format!("the commit of {what}"))?;
@@ -119,8 +123,8 @@ async fn receive(client: &Client, count: usize) -> Result<Vec<DeliveryId>> {
     Ok(received)
 }
 
-/// Requires that a commit is refused at the write that would create one more document. The commit's put must then be
-/// undone, which [`require_expected_content`] checks by the number of entries.
+/// Checks that a commit is refused at the write that would exceed the room's document limit. The commit first puts a
+/// state entry, and that write must be undone. [`require_expected_content`] checks this by counting the entries.
 async fn require_refusal_of_new_document(client: &Client, update: &Bytes) -> Result<()> {
     let put = Kind::PutEntry(PutEntryRequest { name: "state/refused".to_owned(), ..Default::default() });
     match client.commit(commit_of([put, push(DOCUMENTS, update)])).await {

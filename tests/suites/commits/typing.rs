@@ -1,4 +1,5 @@
-//! Checks commits into a document in which ten editors type. `cargo xtask bench commit typing` measures a longer run.
+//! Tests commits that update a document while ten editors type in it. `cargo xtask bench commit typing` measures a
+//! longer run.
 
 use std::time::Duration;
 

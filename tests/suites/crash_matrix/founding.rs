@@ -17,10 +17,11 @@ const CUTS: u64 = 4;
 const CUTS_VARIABLE: &str = "CONCLAVE_FOUNDING_CUTS";
 /// Maximum random delay from a step of the founding to the power cut. It is about the time between two steps.
 const LONGEST_DELAY: Duration = Duration::from_millis(120);
-/// Time that each cut adds to the test's timeout. It is longer than any single wait, so that the error names that wait.
+/// Time that each power cut adds to the test's timeout. It is longer than any single wait in the test, so a stuck wait
+/// fails with its own error before the whole test times out.
 const CUT_WITHIN: Duration = Duration::from_secs(90);
 
-/// A step of the founding that a test can see from outside.
+/// A step in the creation of a cluster that a test can observe in a host's files or log.
 #[derive(Debug, Clone, Copy)]
 enum Step {
     /// A file of this name is in the data folder.
@@ -55,7 +56,7 @@ fn a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up() {
 
 async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> Result<()> {
     timeout(READY_WITHIN, wait_until_any_host_reaches(site, step)).await.context("no host reached the step")?;
-    // This sleep picks a random moment. It does not wait for a condition.
+    // This sleep only delays the fault to a random moment. It does not wait for a condition.
     sleep(delay).await;
     site.cut_power(&ALL)?;
     ALL.into_iter().try_for_each(|host| site.start_host(host))?;
@@ -69,7 +70,8 @@ async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> 
     receipts.settle(&[]).await
 }
 
-/// Looks every millisecond, because the steps follow each other faster than the usual interval between two polls.
+/// Waits until any host has reached `step`. Polls every millisecond, because the steps follow each other faster than
+/// the tests' usual polling interval.
 async fn wait_until_any_host_reaches(site: &Site, step: Step) {
     let has_reached = |host| match step {
         Step::Wrote(file) => site.data(host).join(file).exists(),

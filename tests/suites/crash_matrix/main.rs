@@ -1,7 +1,8 @@
 //! Tests that a crash at any crash point loses no acknowledged write.
 //!
-//! A host pauses at a crash point while a client sends. Then the host is killed, or its disk loses unsynced data, and
-//! it restarts. In the end the queue must hold exactly the acknowledged items. The rows of the crash matrix:
+//! A host pauses at a crash point while a client sends queue items. Then the test kills the host or discards its
+//! unsynced data, and restarts the host. In the end the queue must hold exactly the acknowledged items. The table lists
+//! each crash and its test:
 //!
 //! | crash | test |
 //! |---|---|

@@ -25,8 +25,8 @@ const PROGRAM: &str = include_str!("../../editors/histories.mjs");
 const SECONDS: &str = "CONCLAVE_HISTORIES_SECONDS";
 const DEFAULT_SECONDS: u64 = 10;
 
-/// Numbers of editors and steps in a history before shrinking. With this many steps, each action in `histories.mjs`
-/// occurs at least once.
+/// Numbers of editors and steps in a random editing history, before the test shortens a history that fails. With this
+/// many steps, each action in `histories.mjs` occurs at least once.
 const EDITORS: usize = 4;
 const STEPS: usize = 40;
 
@@ -44,7 +44,7 @@ struct History {
     seed: u32,
     /// Numbers of the editors that take part.
     editors: Vec<usize>,
-    /// Number of steps to play. Shrinking removes steps from the end.
+    /// Number of steps to play. To shrink a failing history, the test removes steps from the end.
     steps: usize,
 }
 
@@ -53,7 +53,7 @@ impl History {
         History { seed, editors: (0..EDITORS).collect(), steps: STEPS }
     }
 
-    /// Plays the history on a new document, then checks that a gRPC client can read the document.
+    /// Runs this random sequence of edits on a new document, then checks that a gRPC client can read the document.
     async fn play(&self, scene: &Fixture) -> Result<()> {
         let editors: String = self.editors.iter().map(ToString::to_string).collect();
         let document = format!("histories/{}-{}-{editors}", self.seed, self.steps);
@@ -82,7 +82,7 @@ impl History {
     }
 }
 
-/// Plays histories with consecutive seeds until `time` has passed. Plays at least one.
+/// Runs random editing histories with consecutive seeds until `time` has passed. Runs at least one.
 async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
     // Wait until the new cluster has raised its feature level to the latest. At a lower level the limits are smaller,
@@ -101,7 +101,8 @@ async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fix
     Ok(())
 }
 
-/// Shrinks a failing history, and returns the error of the smallest one that still fails.
+/// Shrinks a failing history of edits to fewer steps and editors. Returns the error of the smallest history that still
+/// fails.
 async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> Error {
     let shrinking = async {
         let mut passing = 0_usize;

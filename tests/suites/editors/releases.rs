@@ -91,7 +91,7 @@ async fn wait_until_editors_see_all_portraits(editors: &mut [(Release, Editor)])
     try_join_all(seeing).await.map(drop)
 }
 
-/// Returns true if the editor sees a user with this name and a portrait of `portrait` bytes.
+/// Returns true if the editor's awareness shows a user with this name whose profile picture has `portrait` bytes.
 fn sees_user_with_portrait(state: &State, name: &str, portrait: usize) -> bool {
     state.awareness.values().any(|shown| {
         let seen = shown["user"]["portrait"].as_str().map_or(0, str::len);

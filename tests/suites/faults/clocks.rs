@@ -85,7 +85,7 @@ async fn measure_lease_expiry_error_with_clock_jump(
     };
     let first = receive(WAIT, LEASE).await?;
     let began = Instant::now();
-    // The jump comes in the middle of the lease.
+    // Wait, so that the host's clock jumps in the middle of the lease.
     tokio::time::sleep(JUMP_AFTER).await;
     scene.site.jump_clock(host, to)?;
     // Receive the item again. Take a one-hour lease on it, so that later calls of this function do not get the same

@@ -40,7 +40,7 @@ pub fn run_test(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Fixture)
 
 impl Fixture {
     async fn open(layout: Layout) -> Result<Fixture> {
-        // The tests aim their faults at the host that leads a room.
+        // Turn off leader balancing, because the tests aim their faults at the host that leads a room.
         let mut site = Site::start_with(layout, &[STABLE_LEADERS])?;
         let client = site.cluster().client_with_room("writer", "ledger").await?;
         let mut ledger = Ledger::open(client, ROOMS).await?;

@@ -108,7 +108,7 @@ impl<'a> Fixture<'a> {
         self.cluster.wait_until_settled().await
     }
 
-    /// Adds a host, waits until the host has received its share, and returns the host's index.
+    /// Adds a host, waits until the host has received its share of the replicas, and returns the host's index.
     pub async fn grow(&mut self, flags: &[&str]) -> Result<usize> {
         let host = self.cluster.add_host(flags).await?;
         self.wait_until_host_has_its_share(host).await?;

@@ -1,4 +1,5 @@
-//! Tests planned changes: a cluster grows, its founders are removed, and drained and removed hosts are resumed.
+//! Tests planned changes: a cluster grows, its original hosts are removed, and drained or removed hosts are put back
+//! into service.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -15,7 +16,8 @@ use crate::fixture::{Fixture, SHARDS, with_cluster};
 
 const FOUNDERS: [usize; 3] = [0, 1, 2];
 const SUCCESSORS: [usize; 3] = [3, 4, 5];
-/// Accepted number of replicas on each of five hosts. The fair share is 24 / 5.
+/// Accepted number of replicas on each of five hosts. Eight shards with three replicas each make 24 replicas, so an
+/// even share is 4.8.
 const SHARE_OF_FIVE: RangeInclusive<u64> = 3..=6;
 /// Minimum number of acknowledged operations of each common kind in the checked history.
 const OPERATIONS: u64 = 10;
@@ -39,7 +41,8 @@ async fn replacing_all_founders_under_load_fails_no_call_and_loses_no_data() -> 
 async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     let founders = fixture.cluster.running_host_addresses();
     fixture.cluster.add_host(&[]).await?;
-    // One more replica of a StatefulSet has the settings of the founders, and is not in their list.
+    // Start the fifth host like a pod that is added to a StatefulSet: it has the same flags as the founding hosts, but
+    // is not listed in `--initial-hosts`.
     let fifth = fixture.cluster.start_new_host(&["--initial-hosts", &founders, "--shards", &SHARDS.to_string()])?;
     fixture.wait_until_host_has_its_share(fifth).await?;
     for host in 0..=fifth {
@@ -50,7 +53,8 @@ async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
 }
 
 async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
-    // The sixth host also knows only the founders, so that no successor's command line names a living host later.
+    // Give the sixth host only the founders' addresses, like the other new hosts. Once the founders are removed, no
+    // command line names a running host, and the later restart must work anyway.
     let founders = fixture.cluster.host_addresses()[..FOUNDERS.len()].join(",");
     let sixth = fixture.cluster.start_new_host(&["--join", &founders])?;
     fixture.cluster.wait_until_host_is_listed(sixth).await?;
@@ -104,7 +108,7 @@ async fn restart_without_founders(fixture: &mut Fixture<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Gives a removed host, and then a drained host, all the replicas that each held before.
+/// Resumes a removed host and then a drained host, and waits until each has its share of the replicas again.
 async fn resume_removed_and_drained_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
     let removed = FOUNDERS[0];
     let [drained, drained_next, _] = SUCCESSORS;

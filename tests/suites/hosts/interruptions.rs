@@ -11,12 +11,13 @@ use conclave_workload::patience::eventually;
 
 use crate::fixture::{Fixture, with_cluster};
 
-/// Few shards, because the test copies most of them three times at 1 MiB per second.
+/// Number of shards. It is small, because the test copies most shards three times at 1 MiB per second.
 const SHARDS: u16 = 4;
-/// Makes a new replica start from a snapshot, because the log is short, and makes the snapshot slow.
+/// Settings that keep only a short Raft log, so that a new replica needs a snapshot, and that slow down the transfer of
+/// that snapshot.
 const SLOW_COPIES: [(&str, &str); 2] =
     [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
-/// Each shard gets 1.5 MiB, which is more than the 1 MiB after which a log is purged.
+/// Number of items written to each shard. They total 1.5 MiB, which exceeds the 1 MiB after which a Raft log is purged.
 const ITEMS_PER_SHARD: usize = 48;
 const ITEM_BYTES: usize = 32 << 10;
 
@@ -77,8 +78,9 @@ async fn kill_and_restart(fixture: &mut Fixture<'_>, host: usize) -> Result<()> 
     fixture.write_to_all_shards().await
 }
 
-/// Resumes a host that holds nothing, and drains it again during the first copy. The shard must keep its old replicas.
-/// If the move had finished and another move had undone it, one replica would have a new id.
+/// Checks that an unfinished replica move is reversed. Resumes a drained host, and drains it again while the first
+/// shard is being copied to it. That shard must end up with its old replica ids. If the move had instead finished and a
+/// second move had undone it, one replica would have a new id.
 async fn check_move_turns_back(fixture: &Fixture<'_>, host: usize) -> Result<()> {
     fixture.cluster.wait_until_settled().await?;
     let before = fixture.cluster.table().await?;

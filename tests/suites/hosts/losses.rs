@@ -1,4 +1,4 @@
-//! Tests hosts that stay away, with and without automatic replacement.
+//! Tests hosts that stay down for a long time, with and without automatic replacement of their replicas.
 
 use anyhow::{Context, Result, ensure};
 use conclave_cluster::{ClusterTable, MetaClient, balance};
@@ -17,7 +17,7 @@ async fn a_lost_host_is_replaced_and_gets_a_share_again_when_it_returns() -> Res
         let lost = *fixture.metadata_hosts().await?.first().context("no host has a metadata replica")?;
         fixture.cluster.kill_host(lost)?;
         fixture.wait_for_host(lost, "a host that is marked as lost", |record| record["membership"] == "lost").await?;
-        // The cluster counts as settled only if running hosts hold all listed replicas.
+        // This wait ends only when every replica in the cluster table is on a running host.
         fixture.cluster.wait_until_settled().await?;
         fixture.check_three_replicas_per_group().await?;
         fixture.write_to_all_shards().await?;

@@ -8,7 +8,8 @@ use serde_json::Value;
 use crate::fixture::{Fixture, SHARDS, with_cluster};
 
 const FOUNDER: usize = 0;
-/// The founder is in zone `a`. The flag `--zone` of the other hosts overrides the variable.
+/// Environment of all hosts. It puts the first host in zone `a`. The hosts that join later override the zone with the
+/// flag `--zone`.
 const ENVIRONMENT: [(&str, &str); 2] = [("CONCLAVE_HOST_ZONE", "a"), ("CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER", "1s")];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -22,7 +23,7 @@ async fn a_single_host_grows_to_three_zones_with_balanced_leaders_and_survives_l
         fixture.write_to_all_shards().await.context("without the founder")?;
         fixture.writers.compare_and_fail_on_violation().await?;
 
-        // Every shard has accepted a write without the founder, so every shard has another leader.
+        // Every shard has accepted a write while the founder was down, so the founder leads no shard when it restarts.
         fixture.cluster.start_host(FOUNDER)?;
         let leads = |record: &Value| record["leading"].as_u64() > Some(0);
         fixture.wait_for_host(FOUNDER, "a restarted host that leads shards", leads).await?;

@@ -47,8 +47,8 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     fixture.cluster.wait_until_settled().await
 }
 
-/// Wipes a host that has joined, and starts it while no other host runs. The same process must wait for the other
-/// hosts, and then take over its name.
+/// Wipes a host that joined the cluster after its founding, and starts it while no other host runs. The host must wait
+/// for the other hosts without exiting, and then rejoin as the same node.
 async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
     let before = fixture.cluster.host_record(host).await?;
     let all = fixture.cluster.running_hosts();

@@ -1,4 +1,4 @@
-//! Requests that the endpoint must refuse without an effect.
+//! Tests that the MCP endpoint refuses invalid requests, and that these requests change nothing.
 
 use anyhow::{Result, ensure};
 use conclave_tests::mesh::Window;
@@ -88,7 +88,8 @@ async fn body_over_one_mib_gets_413(fixture: &Fixture) -> Result<()> {
     let [alice, _] = fixture.team("large-body", ["alice", "bob"]).await?;
     let text = "x".repeat(1 << 20);
     alice.raw_call("send", json!({"to": "bob", "text": text})).await?.expect_status(413)?;
-    // A new window has a new connection, because the gateway may close the connection of a refused request.
+    // The gateway may close the connection after a refused request. Send the next request from a new client (`window`),
+    // which opens a new connection.
     let message = json!({"from": "alice", "to": "bob", "text": text});
     fixture.window("large-body", "alice").post("/meshworks/large-body/messages", message).await?.expect_status(413)?;
     let alice = fixture.window("large-body", "alice");

@@ -1,4 +1,5 @@
-//! Claims and windows that end, or stay, when the claim time to live has passed.
+//! Tests when an agent's claim on a task, and its live editor window, end after the claim time to live, and when they
+//! are kept.
 
 use std::time::Duration;
 
@@ -44,7 +45,8 @@ async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fix
     let task = task(&observer).await?;
     ensure!(task["state"] == "failed" && task["report"] != "too late", "{task}");
 
-    // Bob's window has been silent for longer than a claim lasts, so a new window needs no `take_over`.
+    // Bob's old editor window has been silent for longer than the claim timeout, so it is no longer live. A new window
+    // can therefore act as Bob without calling `take_over`.
     fixture.window("ending", "bob").call("status", json!({})).await.map(drop)
 }
 

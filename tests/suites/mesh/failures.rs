@@ -45,7 +45,8 @@ async fn linked_meshworks_have_each_message_once_and_in_order(fixture: &mut Fixt
         wait_until_served(&fixture.cluster.address(), &fixture.key).await?;
         let (progress, mut acknowledged) = watch::channel(0);
         let sender = tokio::spawn(send_with_fallback(alice.clone(), surviving_alice.clone(), texts.to_vec(), progress));
-        // The channel closes early only if the sender fails, and joining the sender reports that error.
+        // Ignore the error of a closed channel. The channel closes early only if the `sender` task fails, and awaiting
+        // that task below reports the failure.
         let _ = acknowledged.wait_for(|count| *count >= 5 + 3 * round).await;
         fixture.cluster.restart_gateway()?;
         sender.await??;
@@ -62,7 +63,8 @@ async fn linked_meshworks_have_each_message_once_and_in_order(fixture: &mut Fixt
     Ok(())
 }
 
-/// Sends the texts one by one through `preferred`. Repeats a call that fails through `fallback`, with the same key.
+/// Sends the texts one by one through `preferred`. If a call fails, retries it through `fallback` with the same
+/// idempotency key.
 async fn send_with_fallback(
     preferred: Window,
     fallback: Window,

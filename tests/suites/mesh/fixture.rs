@@ -10,9 +10,9 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Time allowed for what must happen at once. It is far below the length of the waits that the checks open.
+/// Time limit for something that must happen immediately. It is far below the timeout of the tests' `wait` calls.
 pub const AT_ONCE: Duration = Duration::from_secs(5);
-/// Length of a wait that must end for another reason than its time.
+/// Timeout for a `wait` call that the test expects to end early, before this timeout.
 pub const LONG_WAIT_SECONDS: u32 = 45;
 
 pub struct Fixture {
@@ -20,12 +20,12 @@ pub struct Fixture {
     second_gateway: Gateway,
     /// The key of the account that owns the meshworks.
     pub key: String,
-    /// The account without a slot, on the first gateway.
+    /// A client of the first gateway that uses the owning account's key and names no meshwork or agent.
     pub owner: Window,
 }
 
 impl Fixture {
-    /// Starts a cluster in which no claim ends during a test.
+    /// Starts a cluster in which agents' claims on tasks last so long that none expires during a test.
     pub async fn start() -> Result<Fixture> {
         Fixture::with_claim_ttl(Duration::from_secs(30 * 60)).await
     }
@@ -39,7 +39,8 @@ impl Fixture {
         Ok(Fixture { cluster, second_gateway, key, owner })
     }
 
-    /// Creates a meshwork, and returns a window on the first gateway for each of its agents.
+    /// Creates a meshwork (a team of agents). Returns a simulated editor window for each agent, which calls the first
+    /// gateway.
     pub async fn team<const N: usize>(&self, mesh: &str, agents: [&str; N]) -> Result<[Window; N]> {
         self.owner.create_meshwork(mesh, &agents).await?;
         Ok(agents.map(|agent| self.window(mesh, agent)))
@@ -50,7 +51,7 @@ impl Fixture {
         Window::of_agent(&self.cluster.address(), &self.key, mesh, agent)
     }
 
-    /// Returns the same window as a client of the second gateway.
+    /// Returns a copy of `window` that sends its requests to the second gateway.
     pub fn on_second_gateway(&self, window: &Window) -> Window {
         window.through(&self.second_gateway.address)
     }
@@ -83,7 +84,7 @@ impl OpenWait {
         OpenWait(tokio::spawn(async move { window.rpc(Some(id), "tools/call", params).await }))
     }
 
-    /// Returns the HTTP answer, which must come at once.
+    /// Returns the HTTP response to the `wait` call. Fails unless the response arrives promptly.
     pub async fn end(mut self) -> Result<Answer> {
         timeout(AT_ONCE, &mut self.0).await.context("the wait is still open")??
     }
@@ -110,7 +111,8 @@ impl Drop for OpenWait {
     }
 }
 
-/// Polls the board until the status of the window's agent is as wanted. Polling is no sign of life of the agent.
+/// Polls the team's status board until `is_wanted` accepts the status of the agent that `window` acts as. The polls do
+/// not count as activity of that agent.
 pub async fn until_status(window: &Window, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
     let me = window.call("whoami", json!({})).await?;
     let path = format!("/meshworks/{}/board", text(&me["meshwork"])?);

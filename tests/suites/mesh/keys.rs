@@ -35,14 +35,15 @@ async fn keys_and_invites_allow_only_what_they_are_for_and_end_when_revoked() ->
     )
 }
 
-/// Must be the first check, so that the project has only this check's rooms.
+/// This check must run first on its cluster, because it searches the project's room list and expects only its own rooms
+/// there.
 async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Result<()> {
     fixture.team("grpc", ["alice"]).await?;
     let guest = join(fixture, "grpc", "designer").await?;
     let admin_token = fixture.cluster.token("administrator").await?;
     let rooms = fixture.cluster.connect(&admin_token).await?.list_rooms(ListRoomsRequest::default()).await?.rooms;
     let room = rooms.into_iter().find(|room| room.name.contains("grpc")).context("the meshwork has no room")?;
-    // The first field of each of the requests below is the room.
+    // Each method below takes the room's name as field 1 of its request, so one encoded request works for all of them.
     let request = Bytes::from(GetRoomRequest { name: room.name, ..Default::default() }.encode_to_vec());
     let raw = RawClient::connect(&fixture.cluster.address()).await?;
     let entries = raw.with_token(&admin_token)?.call("StateService/ListEntries", vec![request.clone()]).await?;
@@ -65,7 +66,8 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
             let is_refused = matches!(answer, Err(Code::PermissionDenied | Code::Unauthenticated));
             ensure!(is_refused, "{method} with the key of the {holder}: {answer:?}");
         }
-        // WatchRoom sends the topics that the key allows. Past events would come before the marker `Live`.
+        // WatchRoom is not refused, but sends only the topics that the key allows. Past events would precede the `Live`
+        // marker, so `Live` as the first response shows that the key allows none of them.
         let first = raw.with_token(key)?.first("RoomService/WatchRoom", vec![request.clone()]).await?;
         let first = WatchRoomResponse::decode(first.context("the stream is empty")?)?;
         ensure!(matches!(first.body, Some(watch_room_response::Body::Live(_))), "the {holder} was sent {first:?}");

@@ -1,4 +1,4 @@
-//! The largest meshwork, the longest texts, and the fullest inbox.
+//! Tests a meshwork (a team of agents) at its limits: the most agents, the longest texts, and a full inbox.
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::mesh::Window;
@@ -112,8 +112,8 @@ async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixt
     expect_messages(&carol, &["old and unconfirmed"]).await
 }
 
-/// Returns texts of this many bytes: two that JSON leaves as they are, and three that JSON or UTF-8 makes longer than
-/// their number of characters.
+/// Returns five texts of about `bytes` bytes each. Two consist of plain ASCII letters. The other three contain
+/// characters that need a JSON escape or several UTF-8 bytes.
 fn texts_of(bytes: usize) -> Vec<String> {
     ["x", "y", "\"x", "ü", "🙂"].map(|character| character.repeat(bytes / character.len())).to_vec()
 }

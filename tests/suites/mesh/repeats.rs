@@ -1,4 +1,4 @@
-//! Calls that are sent again, mostly through the other gateway.
+//! Tests tool calls that a client sends again, mostly through a different gateway than the first time.
 
 use std::time::Duration;
 
@@ -67,14 +67,16 @@ async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixt
     let texts: Vec<String> = (0..12).map(|number| format!("message {number}")).collect();
     for (lifetime_ms, text) in (0..).zip(&texts) {
         let message = json!({"to": "bob", "text": text, "key": text});
-        // The editor dies at a different point of each call. The outcome does not matter, because it is never read.
+        // Simulate an editor that dies at a different point of each call. Ignore the result, because a dead editor
+        // would never read it.
         let _ = timeout(Duration::from_millis(lifetime_ms), alice.raw_call("send", message.clone())).await;
         fixture.on_second_gateway(&alice).call("send", message).await?;
     }
     expect_messages(&bob, &texts).await
 }
 
-/// Each sender delivers the whole outbox, so concurrent senders copy the same messages.
+/// Checks that a message to a linked meshwork arrives only once. Each `send` call delivers all messages in the outbox,
+/// so concurrent calls deliver the same messages.
 async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fixture) -> Result<()> {
     let [a, b, c, d] = fixture.team("near", ["a", "b", "c", "d"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;
@@ -116,7 +118,7 @@ async fn repeated_call_header_does_not_undo_a_later_write(fixture: &Fixture) -> 
     let call = alice.with_header("conclave-call", "call-1");
     let write = json!({"key": "plan", "value": "by alice"});
     let first = call.call("scratchpad_set", write.clone()).await?;
-    // The same value from another agent is another call.
+    // Bob sends the same `conclave-call` header. He is a different agent, so his call does not count as a repeat.
     let later = json!({"key": "plan", "value": "by bob"});
     bob.with_header("conclave-call", "call-1").call("scratchpad_set", later).await?;
     let second = fixture.on_second_gateway(&call).call("scratchpad_set", write).await?;

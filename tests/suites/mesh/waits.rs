@@ -1,4 +1,4 @@
-//! The ways in which a wait ends, the confirmation of messages, and the stream of events.
+//! Tests the ways in which a call of the `wait` tool ends, the confirmation of received messages, and the event stream.
 
 use std::time::{Duration, Instant};
 
@@ -34,7 +34,8 @@ async fn cancellation_through_another_gateway_ends_the_wait(fixture: &Fixture) -
     until_status(&bob, |status| status == "waiting").await?;
     let cancellation = json!({"requestId": 77});
     fixture.on_second_gateway(&bob).rpc(None, "notifications/cancelled", cancellation).await?.expect_status(202)?;
-    // MCP leaves open whether a cancelled request is answered, so only the end of the HTTP response counts.
+    // MCP does not specify whether a cancelled request gets an answer, so the test checks only that the HTTP response
+    // ends.
     wait.end().await?;
     until_status(&bob, |status| status != "waiting").await?;
     send(&alice, "bob", "still there?").await?;

@@ -1,4 +1,4 @@
-//! Tests that an editor does not notice short outages of the gateway, and can read about long ones.
+//! Tests that an editor does not notice short outages of the gateway, and gets an error message during long ones.
 
 use anyhow::Result;
 use conclave_tests::cluster::{Cluster, binary, free_address};
@@ -53,10 +53,11 @@ async fn waits_outlast_a_killed_and_a_stopped_gateway(cluster: &mut Cluster, own
 async fn send_to_a_dying_gateway_arrives_once(cluster: &mut Cluster, owner: &User) -> Result<()> {
     owner.create_team("send").await?;
     let mut bob = BridgeProcess::of_bob(owner, "send", NEWEST_PROTOCOL).await?;
-    // The paused gateway cannot answer before it is killed.
+    // Pause the gateway, so that it cannot answer the next call before the test kills it.
     send_signal(cluster.gateway_pid(), Signal::STOP)?;
     let send = bob.begin_call("send", json!({"to": "alice", "text": "once"})).await?;
-    // The bridge answers a ping itself, so the answer proves that the bridge has read the call.
+    // The bridge reads requests in order and answers a ping without the gateway. The answer thus proves that the bridge
+    // has read the `send` call above.
     bob.request("ping", json!({})).await?;
     cluster.restart_gateway()?;
     let sent = bob.answer(send).await?;
@@ -83,7 +84,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     alice.call("send", json!({"to": "bob", "text": "not lost"})).await?;
     relay.cut_once_at("\"result\"");
     assert_eq!(texts(&bob.call("wait", json!({})).await?), ["not lost"]);
-    // The repeated wait asks only for the time that is left of the default hold.
+    // When the bridge repeats the `wait` call, it asks only for the rest of the default waiting time of 50 s.
     let requests = relay.take_requests();
     let seconds =
         requests.rsplit_once("\"seconds\":").and_then(|(_, rest)| rest.split('}').next()?.parse::<u64>().ok());
@@ -95,7 +96,7 @@ async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User)
     owner.create_team("late").await?;
     let listen = free_address()?;
     let user = User::new(&format!("http://{listen}"), &owner.key)?;
-    // The short hold shortens the time for which the bridge retries.
+    // `--hold 1` limits each call to one second, so the MCP bridge soon stops retrying the missing gateway.
     let mut bob = BridgeProcess::start(user.mesh(&["serve", "late/bob", "--hold", "1"])?, OLD_PROTOCOL).await?;
     assert_eq!(bob.handshake["capabilities"]["tools"]["listChanged"], true);
     assert_contains(&bob.handshake["instructions"].to_string(), &["unavailable", "mesh doctor"]);

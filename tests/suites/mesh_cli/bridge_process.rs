@@ -1,4 +1,5 @@
-//! Starts a bridge and speaks MCP to it over standard input and output, as an editor does.
+//! Starts the MCP bridge (`conclave mesh serve`) and speaks MCP to it over standard input and output, as an editor
+//! does.
 
 use std::process::Stdio;
 
@@ -34,7 +35,7 @@ impl BridgeProcess {
         BridgeProcess::start(user.mesh(&["serve", &format!("{mesh}/bob")])?, protocol).await
     }
 
-    /// Starts the command and makes the handshake of this version.
+    /// Starts the command, and performs the handshake of the MCP version `protocol`.
     pub async fn start(mut command: Command, protocol: &'static str) -> Result<BridgeProcess> {
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let input = child.stdin.take();
@@ -59,13 +60,14 @@ impl BridgeProcess {
         self.response(id.into()).await
     }
 
-    /// Calls a tool, named without `meshcode_`, and returns its answer or its tool error.
+    /// Calls a tool, and returns its answer or its tool error. `tool` is the tool's name without the prefix
+    /// `meshcode_`.
     pub async fn call(&mut self, tool: &str, arguments: Value) -> Result<Value> {
         let id = self.begin_call(tool, arguments).await?;
         self.answer(id).await
     }
 
-    /// Sends a tool call that asks for progress, and returns the call's id.
+    /// Sends a tool call that requests MCP progress notifications, and returns the call's id.
     pub async fn begin_call(&mut self, tool: &str, arguments: Value) -> Result<u64> {
         let meta = json!({"progressToken": self.last_id + 1});
         let params = json!({"name": format!("meshcode_{tool}"), "arguments": arguments, "_meta": meta});
@@ -89,7 +91,8 @@ impl BridgeProcess {
         self.write_line(&message.to_string()).await
     }
 
-    /// Returns the first message, skipped earlier or new, for which `is_wanted` holds.
+    /// Returns the first message for which `is_wanted` holds. Searches the messages that earlier calls skipped, and
+    /// then reads new ones.
     pub async fn next_matching(&mut self, is_wanted: impl Fn(&Value) -> bool) -> Result<Value> {
         loop {
             if let Some(index) = self.skipped.iter().position(&is_wanted) {

@@ -86,7 +86,7 @@ async fn hook_blocks_once_for_unread_messages_and_never_for_errors(mut user: Use
     Ok(())
 }
 
-/// Runs the hook, which must always exit with 0, and returns its standard output.
+/// Runs the `hook` command (Claude Code's Stop hook), asserts that it exits with 0, and returns its standard output.
 async fn hook(user: &User, input: &str) -> Result<String> {
     let outcome = finish(user.mesh(&["hook"])?, input).await?;
     assert_eq!(outcome.code, Some(0), "{outcome:?}");
@@ -95,13 +95,15 @@ async fn hook(user: &User, input: &str) -> Result<String> {
 
 async fn headers_name_one_window_for_each_editor_process(user: &User) -> Result<()> {
     user.create_team("direct").await?;
-    // A link under another name turns a shell into a stand-in for a second editor. This process is the first editor.
+    // `mesh headers` takes its nearest ancestor process that is not a shell for the editor. Normally that is this test
+    // process. A shell started through a link with another name counts as a second editor.
     let second_editor = user.programs().join("second-editor");
     std::os::unix::fs::symlink("/bin/sh", &second_editor)?;
     let mut answers = Vec::new();
     for parent in ["/bin/sh".into(), "/bin/sh".into(), second_editor] {
         let mut command = user.command(parent);
-        // The second command keeps the shell alive as the helper's parent.
+        // The trailing `exit` keeps the shell from replacing itself with `mesh headers`, so the shell remains that
+        // command's parent process.
         command.args(["-c", "\"$0\" mesh headers direct/bob; exit $?"]).arg(binary()?);
         let outcome = finish(command, "").await?;
         assert_eq!(outcome.code, Some(0), "{}", outcome.stderr);

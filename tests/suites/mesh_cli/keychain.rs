@@ -15,7 +15,7 @@ use crate::user::{User, cluster_and_owner, finish};
 const BUS: &str = "/usr/bin/dbus-daemon";
 const SEND: &str = "/usr/bin/dbus-send";
 const KEYRING: &str = "/usr/bin/gnome-keyring-daemon";
-/// A bus that starts no services by itself.
+/// Configuration of a D-Bus session bus that starts no services by itself.
 const BUS_CONFIGURATION: &str = r#"<busconfig><type>session</type><listen>unix:path=HOME/bus</listen>
 <policy context="default"><allow send_destination="*"/><allow receive_sender="*"/><allow own="*"/></policy>
 </busconfig>"#;
@@ -50,7 +50,8 @@ async fn keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file() -> R
     Ok(())
 }
 
-/// Starts bob's bridge, which must find its key by itself, and returns the kind of that key.
+/// Starts the bridge (local MCP server) of the agent bob without giving it a key. Returns the account kind, `owner` or
+/// `guest`, of the key that the bridge finds.
 async fn account_of_bridge(user: &User) -> Result<serde_json::Value> {
     let mut bridge = BridgeProcess::of_bob(user, "kept", OLD_PROTOCOL).await?;
     let account = bridge.call("whoami", json!({})).await?["account"].take();
@@ -58,7 +59,8 @@ async fn account_of_bridge(user: &User) -> Result<serde_json::Value> {
     Ok(account)
 }
 
-/// Starts the bus and an unlocked keyring in the user's home. Both end when the result is dropped.
+/// Starts a D-Bus session bus and an unlocked keyring in the user's home. Both processes end when the result is
+/// dropped.
 async fn start_keychain(user: &User) -> Result<[Child; 2]> {
     let configuration = user.home().join("bus.xml");
     std::fs::write(&configuration, BUS_CONFIGURATION.replace("HOME", &user.home().to_string_lossy()))?;

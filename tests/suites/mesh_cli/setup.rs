@@ -26,7 +26,7 @@ model   = "some-model"
 command = "other-server"
 args = [ "--quiet" ] # The user's third comment.
 "#;
-/// Parts of both configurations that must stay, in this order.
+/// Text fragments of the sample JSON and TOML configurations that `setup` must preserve, in this order.
 const KEPT: [&str; 5] = ["first comment.", "second comment.", "other-server", "--quiet", "third comment."];
 
 const DESKTOP_FILE: &str = if cfg!(target_os = "macos") {
@@ -34,7 +34,8 @@ const DESKTOP_FILE: &str = if cfg!(target_os = "macos") {
 } else {
     ".config/Claude/claude_desktop_config.json"
 };
-/// For each editor: its file below the home folder, in which `code` is the workspace, and the expected `hold`.
+/// Each editor's name, its configuration file, and its expected `hold` parameter (the longest wait in seconds). Paths
+/// are relative to the home folder, and the folder `code` is the workspace.
 const EDITORS: [(&str, &str, &str); 7] = [
     ("claude-code", "code/.mcp.json", "3600"),
     ("cursor", "code/.cursor/mcp.json", "50"),
@@ -117,7 +118,7 @@ async fn file_that_does_not_parse_is_left_alone(owner: &User) -> Result<()> {
     Ok(())
 }
 
-/// Creates the workspace `code` and a file in the user's home.
+/// Writes `file` under the user's home folder and returns its path. Also creates the workspace folder `code` there.
 fn write_file(user: &User, file: &str, content: &str) -> Result<PathBuf> {
     let path = user.home().join(file);
     std::fs::create_dir_all(user.home().join("code"))?;
@@ -126,8 +127,8 @@ fn write_file(user: &User, file: &str, content: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns the program and the arguments of the bridge's entry. JSON and TOML write strings and lists alike, so the
-/// same search serves both.
+/// Returns the program and the arguments with which an editor's configuration file starts the bridge. JSON and TOML
+/// write strings and lists alike, so the same search serves both.
 fn written_command(configuration: &str) -> Result<(String, Vec<String>)> {
     let serve = configuration.find("\"serve\"").context("no entry of the bridge")?;
     let start = configuration[..serve].rfind('[').context("no list of arguments")?;

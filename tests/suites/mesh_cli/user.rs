@@ -56,7 +56,8 @@ impl User {
         self.home().join("bin")
     }
 
-    /// Returns a command with a bare environment whose folders and session bus are all inside the user's home.
+    /// Returns a command that inherits no environment variables. Its folders and its D-Bus session socket are all
+    /// inside the test user's home folder.
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command.env_clear().current_dir(self.home()).kill_on_drop(true);
@@ -88,18 +89,19 @@ impl User {
         Ok(outcome.stdout)
     }
 
-    /// Returns an HTTP client of the user's account, without a slot.
+    /// Returns an HTTP client that uses the user's account key and does not act as any agent.
     pub fn account(&self) -> Window {
         Window::new(&self.address, &self.key)
     }
 
-    /// Creates a meshwork with the agents alice and bob, and returns an HTTP client that speaks for alice.
+    /// Creates a team of agents (a meshwork) with the agents alice and bob, and returns an HTTP client that acts as
+    /// alice.
     pub async fn create_team(&self, mesh: &str) -> Result<Window> {
         self.account().create_meshwork(mesh, &["alice", "bob"]).await?;
         Ok(Window::of_agent(&self.address, &self.key, mesh, "alice"))
     }
 
-    /// Returns bob's entry on the board.
+    /// Returns the agent bob as listed on the board (the status overview) of the meshwork `mesh`.
     pub async fn bob(&self, mesh: &str) -> Result<Value> {
         let board = self.account().get(&format!("/meshworks/{mesh}/board")).await?.expect_status(200)?;
         let mut agents = board["agents"].as_array().into_iter().flatten();

@@ -1,4 +1,4 @@
-//! Tests the verbs with which an owner and a guest manage and watch a meshwork.
+//! Tests the subcommands with which an owner and a guest manage and watch a meshwork (a team of agents).
 
 use anyhow::{Context, Result};
 use conclave_tests::cluster::free_address;
@@ -72,7 +72,7 @@ async fn guest_works_until_the_owner_revokes_the_key(owner: &User) -> Result<()>
     let url = invite.split_whitespace().find(|word| word.contains("/join/mc_inv_")).context("no URL of an invite")?;
 
     let mut guest = User::new(&owner.address, "")?;
-    // Without a keychain the plain `join` must fail before it uses the invite.
+    // Without a keychain, `join` without `--print-key` must fail before it uses up the invite.
     assert_contains(&error_of(&guest, &["join", url]).await?, &["--print-key"]);
     let key = guest.run(&["join", url, "--display-name", "Gus", "--print-key"]).await?;
     error_of(&guest, &["join", url, "--print-key"]).await?;
@@ -114,7 +114,7 @@ async fn as_json(user: &User, arguments: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&user.run(&[arguments, &["--output", "json"][..]].concat()).await?)?)
 }
 
-/// Runs a verb that must fail with exit code 1, and returns its standard error.
+/// Runs a subcommand that must fail with exit code 1, and returns its standard error.
 async fn error_of(user: &User, arguments: &[&str]) -> Result<String> {
     let outcome = user.try_run(arguments).await?;
     assert_eq!(outcome.code, Some(1), "{}: {outcome:?}", arguments[0]);

@@ -29,7 +29,7 @@ enum Transport {
 
 #[derive(Clone, Copy)]
 struct Inspector<'a> {
-    /// Node, and the inspector's main script.
+    /// Paths of the Node.js executable and of the inspector's main script.
     program: &'a [PathBuf; 2],
     /// Home folder of the inspector and the bridge.
     home: &'a Path,
@@ -63,7 +63,8 @@ async fn inspector_lists_and_calls_tools_over_http_and_through_the_bridge() {
 
 impl Inspector<'_> {
     async fn check(&self) -> Result<()> {
-        // Each run of the inspector is a new window, so each call that makes a window live has its own agent.
+        // Each run of the inspector counts as a new editor window, and only one window per agent may be live (allowed
+        // to act). Each call that makes its window live therefore uses a different agent.
         Window::new(self.address, self.key).create_meshwork(&self.mesh(), &["alice", "bob", "carol"]).await?;
 
         // `--strict` makes the inspector fail if a tool has a schema that some editors or models refuse.

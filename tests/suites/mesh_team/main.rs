@@ -1,5 +1,5 @@
-//! Tests the MCP edge with clients that other people wrote: the acceptance kit, the official inspector, and a team of
-//! scripted agents on the official Python SDK.
+//! Tests the gateway's MCP endpoint with third-party clients: the external acceptance tests, the official MCP
+//! inspector, and a team of scripted agents that use the official Python SDK.
 
 mod inspector;
 mod kit;
@@ -18,7 +18,7 @@ use tokio::time::timeout;
 
 /// Time limit of one test, far above the normal duration.
 const WITHIN: Duration = Duration::from_secs(240);
-/// The default of `--mesh-claim-ttl`, for tests in which no claim ends.
+/// The default of `--mesh-claim-ttl`, for tests in which no agent's claim on a task expires.
 const DEFAULT_CLAIM_TTL: Duration = Duration::from_secs(30 * 60);
 
 /// Lock held by the running test. The tests depend on timing, and each of them keeps two cores busy.

@@ -1,7 +1,8 @@
 //! Lets three scripted agents finish 30 tasks while hosts and gateways are killed and agents are suspended.
 //!
-//! The test plays a fourth agent, the planner, which adds the tasks in rounds. Each round has its own faults. Journal
-//! entries of the agents start and end the faults, so the same faults happen on a slow and on a fast machine.
+//! The test plays a fourth agent, the planner, which adds the tasks in rounds. Each round has its own faults. The
+//! agents report their progress in journals, and the test starts and ends each fault when a certain journal entry
+//! appears. So the same faults happen on a slow and on a fast machine.
 
 mod agents;
 mod checks;
@@ -26,9 +27,11 @@ use crate::{print_result, with_cluster};
 
 const MESH: &str = "team";
 const AGENTS: [&str; 3] = ["alice", "bob", "carol"];
-/// Twice the time of a failover. A claim may still lapse during a failover, but a task fails only at its third lapse.
+/// Duration of an agent's claim (lease) on a task: twice the time of a failover. A claim may still expire during a
+/// failover, but a task fails only after three expired claims.
 const CLAIM_TTL: Duration = Duration::from_secs(4);
-/// Tasks that a round adds before its kills, so that a kill hits busy agents.
+/// Number of tasks that the test adds in each round before it kills processes, so that the agents are busy during the
+/// kills.
 const TASKS_BEFORE_KILLS: usize = 3;
 /// Tasks that a round adds after its kills. The agents must finish them while the killed processes are down.
 const TASKS_AFTER_KILLS: usize = 2;
@@ -47,7 +50,7 @@ struct Round {
     /// True if one agent is suspended while it holds a task, until another agent has finished that task.
     suspends: bool,
     kills: &'static [Victim],
-    /// The kills happen as soon as an agent announces a call of this tool.
+    /// Name of a tool. The test kills the processes in `kills` as soon as an agent announces a call of this tool.
     during_call: &'static str,
 }
 
@@ -55,7 +58,7 @@ struct Round {
 enum Victim {
     Leader,
     Follower,
-    /// The gateway that serves the announced call.
+    /// The gateway that serves the tool call that an agent has just announced.
     Gateway,
 }
 
@@ -74,7 +77,7 @@ async fn three_agents_finish_30_tasks_once_each_despite_kills_and_suspensions() 
         Ok(python) => python,
         Err(lack) => return report_skipped(test, &lack),
     };
-    // With one shard, the leader of any room is also the leader of the meshwork.
+    // With one shard, one host leads all rooms, including the room that stores the team of agents.
     with_cluster(1, CLAIM_TTL, async |cluster| {
         let mut team = Team::start(cluster, &python).await?;
         team.run().await.with_context(|| format!("{}\n{}", team.agents.last_entries(), team.gateways.last_lines()))
@@ -97,8 +100,9 @@ impl<'a> Team<'a> {
         for (number, round) in ROUNDS.iter().enumerate() {
             self.play(round).await.with_context(|| format!("round {}", number + 1))?;
         }
-        // An agent reads its inbox in order. When all have received the first broadcast, every question is sent. After
-        // the second every answer is sent, and after the third every answer is received.
+        // An agent reads its inbox in order. So once all agents have received the first broadcast, they have sent all
+        // their questions. After the second broadcast they have sent all answers, and after the third they have
+        // received all answers.
         for broadcast in ["no more tasks", "no more questions", "stop"] {
             self.planner.broadcast(broadcast).await?;
             let is_broadcast = |event: &Event| matches!(event, Event::Received { text, .. } if text == broadcast);
@@ -153,7 +157,8 @@ impl<'a> Team<'a> {
         Ok(())
     }
 
-    /// Resumes the suspended agent, whose task another agent has finished. Checks that its `done` changes nothing.
+    /// Resumes the suspended agent after another agent has finished its task. Checks that the resumed agent's late call
+    /// of the tool `done` changes nothing.
     async fn resume_and_check_late_report(&mut self) -> Result<()> {
         let (agent, id) = self.agents.wait_for_suspension().await?;
         let before = self.planner.task(&id).await?;

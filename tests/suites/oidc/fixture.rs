@@ -15,9 +15,9 @@ use serde_json::json;
 use crate::provider::{AUDIENCE, CLIENT_ID, Provider};
 
 pub const PROJECT: &str = "projects/default";
-/// The provider's entry for access tokens.
+/// Resource name of the identity provider that accepts access tokens.
 pub const SERVICES: &str = "projects/default/identityProviders/services";
-/// The provider's entry for id tokens.
+/// Resource name of the identity provider that is configured to accept OIDC ID tokens.
 pub const PEOPLE: &str = "projects/default/identityProviders/people";
 pub const ROOM: &str = "rooms/lobby";
 
@@ -40,14 +40,15 @@ impl Fixture {
         let operator = Client::connect(&cluster.address(), &token).await?;
         for settings in [services(&provider.issuer), people(&provider.issuer)] {
             let request = PutIdentityProviderRequest { name: settings.name.clone(), identity_provider: Some(settings) };
-            // The gateway may learn of the feature level a moment after the hosts.
+            // Retry, because the gateway may learn of the cluster's new feature level a moment after the hosts.
             let put = || async { Ok(operator.put_identity_provider(request.clone()).await?) };
             conclave_workload::patience::eventually("a stored provider", put).await?;
         }
         Ok(Fixture { cluster, provider, operator })
     }
 
-    /// Returns an access token that matches the rule of [`SERVICES`].
+    /// Returns an access token for a member of the group `staff`. The identity provider [`SERVICES`] has a rule that
+    /// accepts such tokens.
     pub async fn staff_token(&mut self, algorithm: &str, subject: &str) -> Result<String> {
         self.provider.access_token(algorithm, json!({"sub": subject, "groups": ["staff"]})).await
     }

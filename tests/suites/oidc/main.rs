@@ -1,7 +1,8 @@
 //! Tests the tokens of a real OpenID Connect provider, npm's `oidc-provider`, against a real cluster. The gateway
 //! fetches the provider's keys over HTTPS and trusts the provider's CA through `SSL_CERT_FILE`.
 //!
-//! All checks share one cluster and one provider. The last check deletes the provider's entry for access tokens.
+//! All checks share one cluster and one provider. The last check deletes the cluster's `IdentityProvider` record for
+//! access tokens.
 
 mod fixture;
 mod provider;

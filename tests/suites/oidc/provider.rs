@@ -73,7 +73,7 @@ impl Provider {
             .await
     }
 
-    /// Runs one of the program's commands and returns its answer.
+    /// Sends a command to the identity provider's process and returns its answer.
     pub async fn run(&mut self, command: Value) -> Result<String> {
         self.commands.write_all(format!("{command}\n").as_bytes()).await?;
         read_answer(&mut self.answers).await

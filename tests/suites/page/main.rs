@@ -36,7 +36,7 @@ struct Dev {
     /// Keeps the stdout pipe open, because the process would exit when writing to a closed pipe.
     _output: Lines<BufReader<ChildStdout>>,
     link: String,
-    /// The process's temporary folder. A killed process cannot remove its data itself.
+    /// The process's temporary folder. The test owns and removes it, because a killed process cannot clean up.
     _temporary: TempDir,
 }
 

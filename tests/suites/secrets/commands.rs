@@ -47,7 +47,8 @@ fn create_project_with_key(operator: &Shell, guest: &Shell) -> Result<String> {
     let caller = guest.json(&format!("token inspect {meshagent}"))?;
     assert_eq!([&caller["credential"], &caller["project"]], ["api_key", "default"]);
 
-    // An exported API key must not change the signer or the project of `token create`.
+    // `token create` must ignore an API key in the environment. The key must affect neither the token's signature nor
+    // its project.
     let token = operator.with("CONCLAVE_API_KEY", &key).run("token create --name me")?;
     let caller = guest.json(&format!("token inspect {token}"))?;
     assert_eq!([&caller["project"], &caller["scopes"]], [&json!("default"), &json!(["admin"])]);

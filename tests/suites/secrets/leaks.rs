@@ -1,4 +1,4 @@
-//! Searches everything that a cluster stores or shows for a secret's value and for keys.
+//! Tests that neither a secret's value nor a key leaks into anything that a cluster stores or shows.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -15,7 +15,8 @@ use tokio::net::TcpStream;
 
 use crate::shell::Shell;
 
-// The markers have no repetitions, so that compression leaves them intact.
+// Marker strings that the test searches for in files. They contain no repetition, so they stay readable in compressed
+// files.
 const SECRET_MARKER: &str = "q7Zk2VxN9bTw4LmC8yHs1RdG6pJf3UaE";
 const STATE_MARKER: &str = "W5nB0tKc7XgM2vQy9DhL4sFz8jPr1eYu";
 const MESSAGE_MARKER: &str = "h3Ai6OwT1kSx8NbV5mZq0GdR7yCl2fJp";
@@ -34,7 +35,7 @@ const VIEWS: [(&str, &str); 4] = [
     ("history", "room state history lab"),
     ("messages", "room messaging follow lab --until-live"),
 ];
-/// Number of hexadecimal digits at the end of an API key, room key or invite that are certainly secret.
+/// Number of trailing hexadecimal digits that are secret in every API key, room key and invite.
 const SECRET_DIGITS: usize = 36;
 /// Minimum length of a search pattern. A shorter pattern could match by chance.
 const MIN_PATTERN_BYTES: usize = 8;
@@ -62,7 +63,7 @@ async fn secret_survives_a_restart_and_appears_in_no_file_log_metric_or_event() 
     let bot = operator.with("CONCLAVE_TOKEN", &room_key);
     assert_eq!(bot.run_until_success("room secrets get lab password").await?, SECRET_MARKER);
     save_views(&cluster, &owner, "after").await?;
-    // Running hosts could delete a file during the search.
+    // Kill the hosts before searching their folders, because a running host could delete a file during the search.
     cluster.kill_hosts(&HOSTS)?;
 
     let folder = cluster.folder();
@@ -109,7 +110,7 @@ fn encodings(bytes: &[u8]) -> Vec<Vec<u8>> {
     let debug = format!("{bytes:?}").replace(['[', ']'], "");
     let base64 = (0..3).map(|skipped| STANDARD.encode(bytes[skipped..].as_chunks::<3>().0.as_flattened()));
     let texts = [hex.to_uppercase(), hex, debug].into_iter().chain(base64).map(String::into_bytes);
-    // A pattern of grep cannot contain a line end.
+    // Split the raw bytes at newlines and NUL bytes, because a grep pattern cannot contain a line end.
     let raw = bytes.split(|byte| matches!(byte, b'\n' | 0)).filter(|part| part.len() >= MIN_PATTERN_BYTES);
     texts.chain(raw.map(<[u8]>::to_vec)).collect()
 }

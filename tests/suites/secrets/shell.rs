@@ -8,13 +8,14 @@ use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, binary};
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 
-/// A set of environment variables. Each method takes the arguments of `conclave`, separated by spaces.
+/// Runs `conclave` commands with a fixed set of environment variables. Each method takes the command's arguments as one
+/// string, separated by spaces.
 pub struct Shell {
     variables: Vec<(&'static str, String)>,
 }
 
 impl Shell {
-    /// Waits until the cluster serves the methods for projects, and returns a shell that has the cluster token.
+    /// Waits until `conclave projects list` succeeds, and returns a shell that has the cluster token.
     pub async fn of_operator(cluster: &Cluster) -> Result<Shell> {
         cluster.wait_for_latest_feature_level().await?;
         let shell = Shell::without_credential(cluster).with("CONCLAVE_CLUSTER_TOKEN", CLUSTER_TOKEN);

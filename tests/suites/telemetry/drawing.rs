@@ -1,4 +1,4 @@
-//! Checks the script in `tests/dashboards`, which draws the dashboards, and the pictures that it has drawn.
+//! Checks the script in `tests/dashboards` that renders the dashboards as pictures, and checks those pictures.
 
 use std::fs;
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::root;
 
 #[test]
 fn drawing_script_passes_ruff_and_mypy() -> Result<()> {
-    // The packages that `tests/mesh` pins include both checkers.
+    // Use the Python environment of `tests/mesh`, whose pinned packages include ruff and mypy.
     let packages = std::env::var_os("CONCLAVE_MCP").map_or_else(|| root().join("tests/mesh"), PathBuf::from);
     let python = packages.join("venv/bin/python3");
     if !python.is_file() {

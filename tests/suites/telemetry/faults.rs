@@ -25,7 +25,8 @@ const OUTAGE: [&str; 5] = [
 /// Lets gateways serve metrics, and lets the cluster mark a silent host as lost within seconds.
 const ENVIRONMENT: [(&str, &str); 2] = [("CONCLAVE_GATEWAY_METRICS", "true"), ("CONCLAVE_CLUSTER_REPLACE_AFTER", "3s")];
 
-/// Returns the metric selectors of a rule file, such as `up{job=~"conclave.*"}`. Every selector there names the job.
+/// Returns the metric selectors of a rule file, such as `up{job=~"conclave.*"}`. Finds them by their `job` label, which
+/// every selector in the file has.
 fn selectors(rules: &str) -> BTreeSet<&str> {
     let is_in_name = |letter: char| letter.is_ascii_alphanumeric() || "_:".contains(letter);
     let selector = |(brace, _): (usize, &str)| {
@@ -36,7 +37,8 @@ fn selectors(rules: &str) -> BTreeSet<&str> {
 }
 
 impl MonitoredCluster {
-    /// Opens connections to the gateway, and lowers its limit of open files to a little more than it then has open.
+    /// Opens connections to the gateway. Then lowers the gateway's limit of open files to slightly above the number
+    /// that it has open.
     async fn use_up_file_descriptors(&self) -> Result<Vec<TcpStream>> {
         const CONNECTIONS: usize = 100;
         const SPARE: u64 = 15;
@@ -45,7 +47,8 @@ impl MonitoredCluster {
             connections.push(TcpStream::connect(self.cluster.gateway_address()).await?);
         }
         let pid = self.cluster.gateway_pid().context("the gateway runs")?;
-        // The gateway accepts connections in order, so this answer proves that it has accepted all the others.
+        // The gateway accepts connections in order, so a response to this request proves that it has accepted all of
+        // `connections`.
         crate::get(self.cluster.gateway_address(), "/metrics").await?;
         let limit = Some(u64::try_from(fs::read_dir(format!("/proc/{pid}/fd"))?.count())? + SPARE);
         let pid = Pid::from_raw(pid.try_into()?).context("a process id")?;
@@ -55,7 +58,8 @@ impl MonitoredCluster {
 
     /// Kills one host after the other, until none runs.
     async fn lose_all_hosts(&mut self) -> Result<()> {
-        // A host can be marked as lost only at the latest feature level, which rises only while all hosts answer.
+        // Wait for the latest feature level before killing a host. The cluster can mark a host as lost only at that
+        // level, and the level rises only while all hosts answer.
         self.cluster.wait_for_latest_feature_level().await?;
         self.cluster.kill_host(2)?;
         self.wait_until_firing("ConclaveHostMissing").await?;
@@ -71,7 +75,7 @@ impl MonitoredCluster {
         self.cluster.kill_host(0)?;
         self.wait_until_firing("ConclaveClusterDown").await?;
         self.wait_until_firing("ConclaveCallsFailing").await?;
-        // No host reports the shards any more, and the alert must go on.
+        // With all hosts down, no host reports metrics for the shards. This alert must keep firing anyway.
         self.wait_until_firing("ConclaveShardWithoutLeader").await
     }
 
@@ -102,7 +106,7 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         load.spawn(write_continuously(monitored.cluster.client_with_room("worker", "lab").await?));
         let healthy = format!("sum(up) == 5 and on () job:conclave_shards:count == {SHARDS}");
         monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
-        // The disk of the test's machine may really be slow.
+        // Leave out the alert `ConclaveDiskSlow`, because the disk of the test's machine may really be slow.
         let names = rules::alerts(&rules).into_iter().map(|(name, _)| name);
         monitored.wait_until_silent(&names.filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>()).await?;
 

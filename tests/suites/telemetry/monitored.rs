@@ -15,7 +15,8 @@ use crate::{QUEUE, rules};
 
 /// A cluster and the Prometheus that scrapes it.
 pub struct MonitoredCluster {
-    /// Comes first, so that Prometheus ends before the cluster deletes the folder that holds Prometheus's files.
+    /// Declared first, so that it is dropped first. Prometheus must stop before the cluster deletes the folder that
+    /// holds Prometheus's files.
     pub prometheus: Prometheus,
     pub cluster: Cluster,
 }
@@ -59,7 +60,8 @@ impl MonitoredCluster {
     }
 }
 
-/// Returns the rules without their `for`, and with seconds in place of the windows that delay an alert by minutes.
+/// Rewrites the Prometheus alert rules so that they fire within seconds: removes the `for` clauses, and shortens the
+/// time windows from minutes to seconds.
 fn shortened(rules: &str) -> String {
     let lines: Vec<&str> = rules.lines().filter(|line| !line.trim_start().starts_with("for: ")).collect();
     lines.join("\n").replace("[1m]", "[2s]").replace("[2m]", "[5s]").replace("[3m]", "[2s]").replace("[5m]", "[5s]")

@@ -1,4 +1,4 @@
-//! Checks the files in `deploy/alerts` without a cluster: their cases for promtool, and their runbooks.
+//! Checks the alert rules in `deploy/alerts` without a cluster: their promtool test cases, and their runbooks.
 
 use std::fs;
 use std::process::Command;

@@ -99,8 +99,8 @@ async fn send_continuously(client: Client, body: Bytes) {
     }
 }
 
-/// The host slows writes when 192 MiB are not flushed, and refuses large items from about 320 MiB. Each item counts
-/// twice, because both the log and the queue hold it.
+/// The host slows writes when 192 MiB await a flush, and refuses large items from about 320 MiB. Each item counts twice
+/// towards these limits, because both the Raft log and the queue store it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes() -> Result<()> {
     if !prometheus::is_installed("hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes") {
@@ -125,7 +125,8 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
     if !prometheus::is_installed("slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves") {
         return Ok(());
     }
-    // The short log makes a new replica start from a snapshot. Copying the snapshot takes a minute at this rate.
+    // The log keeps few entries, so a new replica must start from a snapshot. With this many items, copying the
+    // snapshot at 1 MiB per second takes a minute.
     const ITEMS: usize = 256;
     let slow_copies = [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
     monitor(Cluster::start_with(1, 1, &slow_copies).await?, async |monitored, client| {
@@ -139,7 +140,8 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
             monitored.cluster.add_host(&[]).await?;
         }
         monitored.wait_until_firing("ConclaveMovesStuck").await?;
-        // The shortened rule also fires at the start of a quick move, so require the alert in five evaluations.
+        // The test runs the alert rule without its usual delay, so the alert also fires briefly for a move that is not
+        // stuck. Wait until the alert has fired in five evaluations.
         monitored.wait_for_data(r#"count_over_time(ALERTS{alertname="ConclaveMovesStuck"}[1m]) >= 5"#).await?;
         eventually("the step that the runbook names", || async {
             let moves = monitored.cluster.moves().await?;
@@ -181,14 +183,16 @@ async fn corrupt_record_triggers_the_alert_for_a_stopped_replica() -> Result<()>
         return Ok(());
     }
     monitor(Cluster::start(1, 1).await?, async |monitored, client| {
-        // The sync of the second item's log entry also writes the first item's pack to the disk.
+        // Send two items. Syncing the second item's log entry also makes the record that stores the first item (its
+        // pack) durable.
         send(&client, "first".into()).await?;
         send(&client, "second".into()).await?;
         monitored.cluster.kill_host(0)?;
         ensure!(corrupt_packs(&monitored.cluster.data_folder(0).join("store"))? > 0, "the log holds no pack");
         monitored.cluster.start_host(0)?;
 
-        // The replica reads the pack for a delivery. Calls fail while the host starts, and once the replica stops.
+        // Keep trying to receive an item, which makes the replica read the corrupted record. The calls fail while the
+        // host starts, and again after the corruption has stopped the replica.
         let mut receiver = JoinSet::new();
         receiver.spawn(async move {
             let mut ticks = interval(Duration::from_millis(200));

@@ -46,7 +46,8 @@ impl Expected {
     fn is_met_by(self, outcome: &Outcome) -> bool {
         match (self, outcome) {
             (Expected::Served, Outcome::Served) | (Expected::Refused, Outcome::Refused(_)) => true,
-            // Java writes "certification path", and Python writes in capitals.
+            // Match only the lowercase stem "certificat", because Java's error says "certification path" and Python's
+            // error is in capitals.
             (Expected::CertificateRejected, Outcome::Refused(output)) => output.to_lowercase().contains("certificat"),
             _ => false,
         }

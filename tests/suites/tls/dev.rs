@@ -49,7 +49,7 @@ async fn commands_printed_by_dev_with_tls_work_and_its_ca_survives_a_restart() -
         let data = folder.path().join("data");
         symlink(std::path::absolute(binary()?)?, folder.path().join("conclave"))?;
         let path = format!("{}:{}", folder.path().display(), std::env::var("PATH")?);
-        // With `exec`, killing the shell's process ends the command.
+        // `exec` replaces the shell with the command, so that killing the child process kills the command itself.
         let typed = |export: &str, command: &str| {
             let mut shell = Command::new("sh");
             shell.args(["-c", &format!("{export}\nexec {command}")]).env("PATH", &path).kill_on_drop(true);

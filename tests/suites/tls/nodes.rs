@@ -74,7 +74,8 @@ async fn check_peer_must_hold_its_own_certificate(cluster: &Cluster, certificate
     open(&certificates.hosts[1]).await?.context("the certificate of host 1 was refused")
 }
 
-/// Sends the hello of `node`, and no Raft message. The inner result is the host's answer to the hello.
+/// Opens a peer stream and sends only the hello message, claiming to be `node`. The inner result is the host's answer
+/// to the hello.
 async fn open_peer_stream(network: &Network, address: &str, node: Bytes) -> Result<Result<(), Status>> {
     let hello = PeerHello {
         protocol_version: PEER_PROTOCOL_VERSION,
@@ -89,14 +90,15 @@ async fn open_peer_stream(network: &Network, address: &str, node: Bytes) -> Resu
     Ok(answer.await.map(drop))
 }
 
-/// Dials a server that has host 1's certificate but another address. A host would not start with that certificate, so a
-/// gateway plays the server.
+/// Checks that the dialer refuses a server that presents host 1's certificate at another address. A host would refuse
+/// to start with a certificate for another address, so the test uses a gateway as the server.
 async fn check_dialer_refuses_wrong_name(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let CertificateFiles { cert, key } = &certificates.hosts[1];
     let flags = [format!("--tls-cert={}", cert.display()), format!("--tls-key={}", key.display())];
     let server = cluster.start_extra_gateway_with_flags(&flags)?;
     let endpoint = Endpoint::from_shared(server.address.clone())?;
-    // The first attempts fail for another reason: the server does not listen yet.
+    // Retry until the error is about the server's name. The first attempts fail only because the server does not listen
+    // yet.
     eventually("a refusal of the server's name", || async {
         let refusal = cluster.network_to_hosts().connect(&endpoint).await.err().context("the dialer has connected")?;
         says(&format!("{:#}", anyhow::Error::from(refusal)), &["not valid for name"])

@@ -36,8 +36,8 @@ async fn replaced_certificates_and_ca_take_effect_while_a_session_stays_open() -
 
         rotate_ca(cluster, certificates).await.context("the rotation of the CA")?;
         send_item(&session, 4).await?;
-        // Open connections outlive a rotation. The restarts force the gateway, and the hosts that have not restarted
-        // yet, to dial again with the files that they have reloaded.
+        // Connections that were open before the CA rotation stay open. The restarts force the gateway, and the hosts
+        // that have not restarted yet, to connect again with their reloaded certificate files.
         restart_hosts_one_by_one(cluster).await?;
         send_item(&session, 5).await?;
         promise!(session.resumes() == 0, "the session's stream broke {} times", session.resumes());

@@ -31,7 +31,7 @@ pub struct Connection {
 #[derive(Debug)]
 pub enum Outcome {
     Served,
-    /// Contains everything that the program printed.
+    /// The request was refused. The string holds the tool's whole output.
     Refused(String),
 }
 

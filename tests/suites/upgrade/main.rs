@@ -38,8 +38,8 @@ const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which the cluster runs under load at each upgrade step, counted from when all replicas have caught up.
 const MIXED_FOR: Duration = Duration::from_secs(5);
 const THREAD: &str = "rooms/forum/documents/thread";
-/// Nesting depth of the test document. The released version of Conclave stores a document of any depth, but cannot read
-/// a document that is nested deeper than 256 levels.
+/// Nesting depth of the test document. The released version of Conclave, from which the test upgrades, stores a
+/// document of any depth, but cannot read one that is nested deeper than 256 levels.
 const REPLIES: u64 = 300;
 
 #[test]
@@ -72,7 +72,8 @@ fn a_released_cluster_moves_to_tls_without_a_failed_write() {
         HOSTS,
         async |site, released, _| {
             let cluster = site.cluster_mut();
-            // A gateway handles SIGTERM only once it has started, so wait until it serves.
+            // The restart sends SIGTERM, which a gateway handles only after its startup. So first wait until the
+            // gateway serves a request.
             cluster.client_with_room("writer", "before").await?;
             cluster.restart_gateway_with_binary(released).await?;
             move_to_tls_under_load(cluster).await

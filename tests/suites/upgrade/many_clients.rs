@@ -63,7 +63,7 @@ fn upgrade_and_rollback_cost_400_clients_one_reconnect_per_gateway_and_no_write(
     Ok(())
 }
 
-/// Points the symbolic link through which a host is started at `binary`, and returns the link.
+/// Points a host's symbolic link at `binary`, and returns the link's path. The test starts the host through this link.
 fn link_host_binary(folder: &Path, host: usize, binary: &Path) -> Result<PathBuf> {
     let (link, next) = (folder.join(format!("conclave-{host}")), folder.join("next"));
     std::os::unix::fs::symlink(binary, &next)?;

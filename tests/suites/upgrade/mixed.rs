@@ -28,7 +28,8 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
     let old_hosts = old_hosts.join(",");
 
     for leader in 0..HOSTS {
-        // On a busy machine, a host can start too late to win any of the first elections.
+        // Make the host a leader if it leads no shard. On a busy machine, a host can start too late to win any of the
+        // first elections.
         if unused_room_name_in_shard_led_by(site.cluster(), leader, "probe").await.is_err() {
             site.make_leader(leader, "probe").await?;
         }
@@ -142,7 +143,8 @@ async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
     (R::METHOD.name, EventStream::open(client, request).await.err())
 }
 
-/// Subscribes to a room's state in a session. A host refuses this in the same way as `WatchEntries`.
+/// Tries to subscribe to a room's state in a session. Returns the error under the method name `WatchEntries`, because a
+/// host refuses both requests in the same way.
 async fn subscribe_to_state(client: &Client, room: &str) -> Result<Refusal> {
     let session = Session::open(client, room).await?;
     let subscribe = v1::Subscribe { resource: format!("{room}/state"), ..Default::default() };

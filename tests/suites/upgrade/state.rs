@@ -10,7 +10,8 @@ use conclave_workload::patience::eventually;
 pub async fn check_state_works(client: &Client, room: &str) -> Result<()> {
     let name = format!("{room}/state/visits");
     let put = PutEntryRequest { name: name.clone(), value: "41".into(), ..Default::default() };
-    // The gateway and the room's leader may each learn of the new feature level a moment after the test.
+    // Retry, because the gateway and the room's leader may learn of the new feature level slightly later than the test
+    // does.
     let written = eventually("the first entry", async || Ok(client.put_entry(put.clone()).await?)).await?;
 
     let session = Session::open(client, room).await?;

@@ -1,14 +1,15 @@
 //! Reads the key, value and revision of a watched change, with the same code for both systems.
 //!
 //! The watchers share two cores with the servers, so time that they spend on decoding lowers the servers' rate. This
-//! reader borrows the three fields and skips all others, of which Conclave's events have more than etcd's.
+//! reader borrows the three fields and skips all others. Decoding all fields would put Conclave at a disadvantage,
+//! because its events have more fields than etcd's.
 
 use anyhow::{Result, ensure};
 use conclave_proto::wire::Fields;
 
-/// The numbers of the protobuf fields in which a system's event holds a change.
+/// Protobuf field numbers at which the key, value and revision of a change are found in one system's watch events.
 pub struct Layout {
-    /// The nested messages that lead from the event to the written entry.
+    /// Field numbers of the nested messages that lead from the event to the written entry, outermost first.
     pub path: &'static [u32],
     pub key: u32,
     pub value: u32,

@@ -23,7 +23,7 @@ const CLIENTS: usize = 64;
 const LENGTH: Duration = Duration::from_secs(30);
 
 const RATIO_TARGETS: RatioTargets = RatioTargets { required: 1.0, aim: 3.0 };
-/// Target for the increments of the slowest client, as a ratio to those of the median client.
+/// Minimum ratio between the number of increments of the slowest client and that of the median client.
 const FAIRNESS_TARGET: Target = Target::AtLeast(0.25);
 const LONGEST_MS_TARGET: Target = Target::AtMost(2_000.0);
 
@@ -33,7 +33,7 @@ pub struct Results {
     ours: Vec<Contention>,
 }
 
-/// Result of one system.
+/// Result of the increment benchmark for one system under test.
 struct Contention {
     system: System,
     round: Round,
@@ -45,7 +45,7 @@ struct Contention {
 /// The increments of one client.
 #[derive(Default)]
 struct Increments {
-    /// Number of all increments. A client completes its last increment even if the round is over.
+    /// Number of all completed increments, including a last one that the client completes after the round is over.
     completed: u64,
     completed_in_round: u64,
     conflicts: u64,

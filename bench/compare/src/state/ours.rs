@@ -14,7 +14,7 @@ use super::change::Layout;
 use super::client::{Client, Connected, Entry, Site, WatchMessage, Watcher};
 use super::work::{Form, System};
 
-/// The fields of `Event.entry_change.entry`.
+/// Protobuf field numbers that lead to `Event.entry_change.entry`, and to that entry's key, value and revision.
 pub const CHANGE: Layout = Layout { path: &[18, 3], key: 1, value: 2, revision: 4 };
 
 /// Starts a cluster and waits for the feature level that key-value state needs.
@@ -38,7 +38,8 @@ impl Site for Ours<'_> {
     }
 
     async fn connect(&self, key_space: &str, count: usize) -> Result<Connected<OurClient>> {
-        // Each form has its own room, so that no form finds the entries of another.
+        // Each request form (`Form`) uses its own room, so that its measurement does not see the entries that another
+        // form wrote.
         let room_id = match self.form {
             Form::Calls => format!("{key_space}-calls"),
             Form::CallsForUpdate => format!("{key_space}-for-update"),
@@ -61,7 +62,8 @@ impl Site for Ours<'_> {
     }
 }
 
-/// Waits until the room's state answers. The gateway and the room's leader learn of a new feature level with a delay.
+/// Waits until a call to the room's key-value state succeeds. The first calls may fail, because the gateway and the
+/// room's leader learn of a new feature level with a delay.
 async fn wait_for_state(connection: &conclave_client::Client, room: &str) -> Result<()> {
     eventually("the room's state", || async {
         connection.describe_state(DescribeStateRequest { parent: room.to_owned(), ..Default::default() }).await?;
@@ -165,7 +167,7 @@ impl OurWatcher {
 impl Watcher for OurWatcher {
     async fn next(&mut self) -> Result<WatchMessage> {
         Ok(match self.next_update().await? {
-            // The snapshot that follows a gap does not count as changes.
+            // `CHANGE.revisions` skips the snapshot events that follow a gap, so they do not count as changes.
             UpdateKind::Events(batch) => WatchMessage::Changes(CHANGE.revisions(batch.encoded_events())?),
             UpdateKind::Gap(gap) => WatchMessage::Gap { to_revision: gap.to_revision },
             UpdateKind::Live(_) => WatchMessage::Changes(Vec::new()),

@@ -1,4 +1,4 @@
-//! Builds the result rows of the workloads that etcd and Conclave run in turns.
+//! Builds the result rows of the workloads that run alternately on etcd and on Conclave.
 
 use conclave_bench::probe::{Budget, Round, median};
 use conclave_bench::ratio::{self, Ratios};
@@ -22,7 +22,8 @@ impl Labels {
         row.of(system.name(), if system == System::Etcd { &self.etcd_version } else { OUR_VERSION }, FSYNC)
     }
 
-    /// Labels a ratio of Conclave to etcd. The required ratio becomes the row's target, and the aim opens its detail.
+    /// Labels a result row that holds a ratio of Conclave to etcd. `targets.required` becomes the row's target. The
+    /// row's detail text then starts by saying whether the higher ratio `targets.aim` was reached.
     pub fn ratio_row(&self, row: Row, ours: System, targets: RatioTargets) -> Row {
         let verdict = if row.value >= targets.aim { "reached" } else { "not reached" };
         let detail = format!("aim {} {verdict}; {}", targets.aim, row.detail);

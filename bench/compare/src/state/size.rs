@@ -23,12 +23,14 @@ const SMALL_ENTRIES: usize = 100;
 const LARGE_ENTRIES: usize = 100_000;
 /// Number of entries that share a key prefix. Each list request returns the entries of one prefix.
 const ENTRIES_PER_PREFIX: usize = 100;
-/// Distance between the entries of consecutive requests. It is a prime, so the requests reach every entry of a room.
+/// Step between the entry indexes of consecutive requests. The step is a prime, so stepping modulo the room's number of
+/// entries reaches every entry.
 const STRIDE: usize = 61_813;
 const FILL_PUTS_IN_FLIGHT: usize = 256;
-/// Number of consecutive requests to one room.
+/// Number of consecutive requests that go to one room before the benchmark switches to the other room.
 const SLICE_REQUESTS: usize = 10;
-/// Number of periods into which the measurement is divided. Their separate ratios show how stable the result is.
+/// Number of periods into which the measurement is divided. Each period yields its own latency ratio between the two
+/// rooms, which shows how stable the result is.
 const PERIODS: u32 = 5;
 const P99_RATIO_TARGET: Target = Target::AtMost(1.2);
 
@@ -48,7 +50,8 @@ impl Operation {
         }
     }
 
-    /// Returns the measuring time for both rooms together. A slower operation needs longer for thousands of samples.
+    /// Returns the total time for measuring this operation in the small and the large room. A slower operation gets
+    /// more time, so that it still yields thousands of samples.
     fn length(self) -> Duration {
         Duration::from_secs(match self {
             Operation::Get => 5,
@@ -65,12 +68,14 @@ pub async fn run() -> Result<Vec<Row>> {
     let site = Ours { bench: &bench, form: Form::Frames };
     let mut rooms = [Room::filled(&site, SMALL_ENTRIES).await?, Room::filled(&site, LARGE_ENTRIES).await?];
     let processes = bench.processes(None)?;
-    // The reads come first. Overwritten values would slow the reads of the small room, and so improve the ratio.
+    // Measure reads before puts. Values overwritten by puts would slow the reads of the small room, which would make
+    // the large room look better in comparison.
     let mut rows = Vec::new();
     for operation in [Operation::Get, Operation::List] {
         rows.extend(measure(&mut rooms, operation, UnrelatedCpuMeter::begin(&processes)?).await?);
     }
-    // Each put in the large room also deletes the room's oldest kept change. Bring the small room into the same state.
+    // The large room's change history is full, so each put there also deletes the oldest change. Fill the small room's
+    // history too, so that puts do the same work in both rooms.
     rooms[0].put_in_key_order(DEFAULT_MAX_CHANGES as usize).await?;
     rows.extend(measure(&mut rooms, Operation::Put, UnrelatedCpuMeter::begin(&processes)?).await?);
     Ok(rows)

@@ -61,7 +61,7 @@ pub enum Work {
     Watch,
 }
 
-/// The workloads of a turn, in the order they run.
+/// The workloads that run on each system in each round, in order.
 pub const WORKS: [Work; 5] = [
     Work::Put { clients: 1 },
     Work::Put { clients: 256 },
@@ -121,14 +121,15 @@ impl Work {
     }
 }
 
-/// Returns the tally of a round that begins after the warm-up.
+/// Returns an empty tally for one round of measurement, which begins when the warm-up ends.
 pub fn tally_after_warm_up() -> Result<Tally> {
     let from = Instant::now() + WARM_UP;
     let until = from + measurement_duration_from_env()?.unwrap_or(ROUND);
     Ok(Tally::new(Span { from, until }, Progress::default()))
 }
 
-/// Returns an incompressible value. All clients share one source, because each source holds 1 MiB of random bytes.
+/// Returns an incompressible value. All clients share one generator, to save memory: a generator holds 1 MiB of random
+/// bytes.
 pub fn next_value() -> Bytes {
     static VALUES: LazyLock<Mutex<Bodies>> = LazyLock::new(|| Mutex::new(Bodies::incompressible(VALUE_BYTES)));
     VALUES.lock().expect("taking a value does not panic").take()

@@ -40,8 +40,8 @@ pub struct Ours {
     token: String,
 }
 
-/// Memory that open idle documents add, in MiB. `added` has the increase of each process, and `host` the largest
-/// increase of any host.
+/// Increase in memory use, in MiB, caused by documents that are open but idle. `added` has the increase of each
+/// process, and `host` the largest increase of any host.
 #[derive(Debug, Clone)]
 pub struct Memory {
     pub host: f64,

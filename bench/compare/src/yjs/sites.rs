@@ -1,4 +1,4 @@
-//! Starts the other Yjs servers, and gives their document addresses and process ids.
+//! Starts the Yjs servers that Conclave is compared with, and provides their document addresses and process ids.
 
 use std::path::{Path, PathBuf};
 

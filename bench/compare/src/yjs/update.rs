@@ -21,7 +21,8 @@ const HAS_RIGHT: u64 = 0x40;
 const HAS_KEY: u64 = 0x20;
 const KIND: u64 = 0x1f;
 
-/// Counts of the text that a reader has received. Only one client writes to the document, so one Yjs clock is enough.
+/// Numbers of inserted and deleted characters that a reader has received. Only one client writes to the document, so
+/// one Yjs clock counts all insertions.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     /// The Yjs clock that the typing client has reached in the updates received so far.

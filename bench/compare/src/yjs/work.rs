@@ -168,7 +168,7 @@ impl Work {
         !(self == Work::Providers && system == System::Hocuspocus)
     }
 
-    /// Returns a note for the results on how this workload is measured.
+    /// Returns a note that says how this workload is measured. The note appears in the results.
     pub fn remark(self, system: System) -> String {
         match (self, system) {
             (Work::Steady { .. }, _) => "latency from the intended time".to_owned(),

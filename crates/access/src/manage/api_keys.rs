@@ -15,7 +15,7 @@ use conclave_types::{ProjectId, Timestamp};
 use super::{Context, DAY_MS, Plan, ms_in};
 
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
-/// Ten years, with their leap days.
+/// Maximum lifetime of an API key: ten years, including leap days.
 const MAX_LIFETIME_DAYS: u64 = 3_653;
 const MAX_OVERLAP_DAYS: u64 = 366;
 
@@ -71,8 +71,8 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Res
     Ok(Plan::new(command, v1::RevokeApiKeyResponse { api_key }))
 }
 
-/// Finds the key with this resource name, if the caller may end it. The successor of an operator key is an operator key
-/// too, so only operators may touch such a key.
+/// Finds the API key with this resource name, if the caller may revoke or rotate it. Only operators may do so for an
+/// operator key, because rotating an operator key produces a new operator key.
 fn key_to_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
     let (project, kid) = ctx.child(name, "apiKeys")?;
     let missing = || ApiError::new(ErrorReason::KeyNotFound, format!("project {project} has no key {kid}"));
@@ -89,7 +89,8 @@ fn keys_of(table: &ClusterTable, project: &ProjectId) -> BTreeMap<String, ApiKey
     keys.map(|key| (key.kid.clone(), key)).collect()
 }
 
-/// Makes a key with the display name, format and operator flag of `settings`. Returns its record and the written key.
+/// Creates a key with the display name, format and operator flag of `settings`. Returns the key's record, and the key
+/// as the text that clients present.
 fn new_key(
     ctx: &Context<'_>,
     project: &ProjectId,

@@ -39,7 +39,8 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
         Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
             derived_key(&ctx.root(), kid, &project)
         }
-        // Revoking this operator key could not end a token that another key has signed.
+        // The caller has an operator's API key from another project. The token would have to be signed with a different
+        // key, so revoking the caller's key would not revoke the token.
         Credential::ApiKey { .. } => return Err(ApiError::scope_missing("an API key of this project")),
         _ => signing_key_for_operator(ctx.table, ctx.cluster_token, &project)?,
     };
@@ -85,8 +86,9 @@ pub(super) fn list_revocations(ctx: &Context<'_>, request: v1::ListRevocationsRe
     Ok(Plan::new(None, v1::ListRevocationsResponse { participants, tokens }))
 }
 
-/// Returns the id and the expiry of a token. The token is not verified, because a token that becomes valid only later
-/// must be revocable too. A token of another project is refused, because revoking it here would have no effect.
+/// Returns the id and the expiry of a token that is to be revoked. Does not verify the token, because verification
+/// would reject a token that is not valid yet. Refuses a token of another project, because revoking it in this project
+/// would have no effect.
 fn read_token_of_project(
     ctx: &Context<'_>,
     project: &ProjectId,
@@ -117,7 +119,8 @@ fn parse_id_and_expiry(
     hex::decode_to_slice(id, &mut bytes)
         .map_err(|_| ApiError::field_invalid("token_id", "must be 32 hexadecimal digits"))?;
     let expires = expire_time.map_or(Some(NEVER), |time| timestamp_from_protobuf(&time));
-    // A past time is probably a mistake, and would make the cluster forget the revocation at once.
+    // Refuse an expiry time in the past. Such a time is probably a mistake, and would make the cluster forget the
+    // revocation at once.
     let expires = expires.filter(|expires| *expires > ctx.now);
     Ok((TokenId(bytes), expires.ok_or_else(|| ApiError::field_invalid("expire_time", "must be in the future"))?))
 }

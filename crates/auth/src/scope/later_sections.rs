@@ -1,7 +1,7 @@
 //! Converts the sections of a token's `api` grant that version 0.1.0 ignored: files, calls, secrets, keys and mesh.
 //!
-//! Tokens with any content in these sections were valid then, and must stay valid. A section that cannot be read
-//! therefore grants nothing, and does not make the token invalid.
+//! Version 0.1.0 accepted tokens with any content in these sections, and those tokens must stay valid. A section that
+//! cannot be read therefore grants nothing, and does not make the token invalid.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,10 +22,11 @@ pub(super) struct LaterSections {
     keys: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh: Option<Value>,
-    /// MeshAgent's name for `files`. Its paths are prefixes even without `*`.
+    /// The name of the `files` section in MeshAgent's tokens. A path in this section matches as a prefix even without a
+    /// trailing `*`.
     #[serde(skip_serializing, default)]
     storage: Option<Value>,
-    /// MeshAgent's name for `calls`.
+    /// The `calls` section under the name that another product, MeshAgent, uses in its tokens.
     #[serde(skip_serializing, default)]
     agents: Option<Value>,
 }
@@ -71,8 +72,8 @@ impl LaterSections {
             },
             serve: section.serve,
         });
-        // Unlike other sections, `secrets` must list its paths. MeshAgent's standard tokens have `"secrets": {}` with
-        // another meaning, and must not open a room's secrets.
+        // In other sections, a missing list of paths grants all paths, but in `secrets` it grants none. MeshAgent's
+        // standard tokens contain `"secrets": {}` with another meaning, and must not give access to a room's secrets.
         let secrets = match paths(&self.secrets) {
             PathRights::All => PathRights::None,
             listed if listed == all_listed() => PathRights::All,
@@ -108,7 +109,8 @@ impl LaterSections {
     }
 }
 
-/// Reads a section that is a JSON object. Serde would also read a struct from an array.
+/// Deserializes a section, or returns `None` if the section is not a valid JSON object. The check for an object is
+/// needed because serde also accepts an array for a struct.
 fn read<T: DeserializeOwned>(section: &Option<Value>) -> Option<T> {
     T::deserialize(section.as_ref().filter(|section| section.is_object())?).ok()
 }
@@ -119,7 +121,7 @@ fn paths(section: &Option<Value>) -> PathRights {
     })
 }
 
-/// Returns a list of paths that grants every path.
+/// Returns rights to every path, expressed as a list with the single pattern `*`.
 fn all_listed() -> PathRights {
     PathRights::Paths(vec![GrantedPath { pattern: "*".into(), read_only: false }])
 }

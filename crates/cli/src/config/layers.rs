@@ -9,7 +9,7 @@ use super::error::{ConfigError, Source};
 use super::options::{self, Kind, Section, Spec};
 use super::parse::Rule;
 
-/// A value as text (lists joined by commas) and where it came from.
+/// The value of a configuration option as text, and the value's source. The items of a list are joined by commas.
 #[derive(Debug, Clone)]
 struct Given {
     text: String,

@@ -25,7 +25,7 @@ pub struct FolderCheck {
     pub origin: Option<Origin>,
 }
 
-/// Checks the data folder. `cluster` is the table that the other hosts gave to a host with a new folder.
+/// Checks the data folder. If the folder is new, `cluster` is the cluster table fetched from the other hosts, if any.
 pub fn look(config: &HostConfig, cluster: Option<&ClusterTable>) -> FolderCheck {
     let used = origin::used_folder(config);
     let is_used = !matches!(used, Ok(None));

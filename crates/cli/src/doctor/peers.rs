@@ -52,7 +52,7 @@ pub enum ProbeError {
     Refused(String),
 }
 
-/// Number of hosts that must be reachable for this node to start.
+/// Tells whether this node can start only if at least one host is reachable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     NoHosts,

@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Units and their length in milliseconds, largest first.
 const UNITS: [(&str, u64); 4] = [("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
-/// Reads a whole number with its unit.
+/// Parses a duration written as a whole number and a unit, such as `30s`.
 pub fn parse(text: &str) -> Result<Duration, String> {
     let rule = || "must be a whole number with a unit, such as 500ms, 30s, 5m or 2h".to_owned();
     let unit_at = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(rule)?;

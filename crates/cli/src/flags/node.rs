@@ -44,7 +44,8 @@ pub struct NodesArgs {
     /// Skip names that the cluster does not know, instead of failing
     #[arg(long)]
     pub if_known: bool,
-    /// Fail if the command has not finished after this time, such as 10m; replicas keep moving
+    /// Fail if the command has not finished after this time, such as 10m; the cluster still continues to move the
+    /// replicas
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     pub timeout: Option<Duration>,
 }

@@ -31,7 +31,8 @@ pub struct OperatorFlags {
     /// CA certificates (PEM) that sign the certificates of the hosts
     #[arg(long, value_name = "FILE", env = "CONCLAVE_CLUSTER_NODE_TLS_CA")]
     node_tls_ca: Option<PathBuf>,
-    /// Use of --node-tls-cert: accept dials hosts in plain text; prefer and require dial with TLS
+    /// TLS mode when --node-tls-cert is set: `accept` connects to hosts in plain text; `prefer` and `require` connect
+    /// with TLS
     #[arg(long, value_name = "MODE", env = "CONCLAVE_CLUSTER_NODE_TLS_MODE", default_value = "require")]
     node_tls_mode: NodeTlsMode,
 }

@@ -64,7 +64,7 @@ pub enum ApiKeysCommand {
         #[arg(long, default_value = "24h", value_parser = duration::parse)]
         overlap: Duration,
     },
-    /// End an API key and every token that the key signed
+    /// Revoke an API key and every token that the key signed
     Revoke {
         /// Id of the key, as `conclave keys list` prints it
         #[arg(value_parser = key_id)]
@@ -80,7 +80,7 @@ pub struct CreateApiKeyArgs {
     /// The way in which the key is written
     #[arg(long, value_enum, default_value_t = ApiKeyFormat::Conclave)]
     pub format: ApiKeyFormat,
-    /// Lifetime of the key, such as 2160h [default: the key has no end]
+    /// Lifetime of the key, such as 2160h [default: the key never expires]
     #[arg(long, value_parser = duration::parse)]
     pub expires: Option<Duration>,
     /// Let the key manage all projects; only an operator may create such a key
@@ -130,7 +130,8 @@ pub enum ProvidersCommand {
     },
 }
 
-/// Returns the id of an API key. Reduces a whole key to its id, so that the secret reaches no resource name or error.
+/// Returns the id of an API key, given either the id or the whole key. Dropping the key's secret here keeps it out of
+/// resource names and error messages.
 fn key_id(text: &str) -> Result<String, Infallible> {
     Ok(conclave_auth::api_key::split(text).map_or_else(|| text.to_owned(), |key| key.kid))
 }

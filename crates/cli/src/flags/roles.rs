@@ -58,7 +58,7 @@ pub struct HostFlags {
     /// The data folder
     #[arg(long, value_name = "DIR")]
     pub data: Option<String>,
-    /// Comma-separated initial hosts of a new cluster; a host that is not in the list joins their cluster
+    /// Comma-separated hosts that create a new cluster; a host that is not in the list joins that cluster
     #[arg(long, value_name = "HOST:PORT,…")]
     pub initial_hosts: Option<String>,
     /// Hosts of the cluster to join, separated by commas

@@ -45,10 +45,10 @@ pub struct CreateRoomKeyArgs {
     /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated
     #[arg(long = "scope", value_name = "SCOPE", required = true)]
     pub scopes: Vec<String>,
-    /// Lifetime of the key; with --invite, counted from the redemption [default: the key does not expire]
+    /// Lifetime of the key; with --invite, counted from when the invite is redeemed [default: the key does not expire]
     #[arg(long, value_parser = duration::parse)]
     pub expires: Option<Duration>,
-    /// Start of the key: 2 to 16 characters of a-z and _, ending with _ [default: rk_]
+    /// Prefix of the key's text: 2 to 16 characters of a-z and _, ending with _ [default: rk_]
     #[arg(long)]
     pub prefix: Option<String>,
     /// Write 48 hexadecimal digits after the prefix instead of 64
@@ -57,10 +57,10 @@ pub struct CreateRoomKeyArgs {
     /// Revoke the participant's other keys in this room that have the same prefix
     #[arg(long)]
     pub replace: bool,
-    /// Print an invite, which can be exchanged for the key once, instead of the key
+    /// Print an invite instead of the key; the invite can be exchanged for the key once
     #[arg(long)]
     pub invite: bool,
-    /// Start of the invite, by the rules of --prefix [default: inv_]
+    /// Prefix of the invite; the same rules apply as for --prefix [default: inv_]
     #[arg(long, value_name = "PREFIX", requires = "invite")]
     pub invite_prefix: Option<String>,
     /// Time in which the invite can be redeemed [default: 168h]

@@ -48,7 +48,7 @@ pub struct SecretArgs {
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
 pub struct SecretValueArgs {
-    /// The value, as text; --file keeps it out of the shell's history
+    /// The value, as text; use --file instead to keep the value out of the shell's history
     pub value: Option<SecretText>,
     /// A file whose bytes are the value; - is standard input
     #[arg(long, value_name = "FILE")]

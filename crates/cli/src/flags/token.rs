@@ -15,7 +15,7 @@ use super::{ClientFlags, CredentialArgs, OperatorFlags, ProjectFlags, SecretText
 pub enum TokenCommand {
     /// Create a participant token and print it (needs the cluster token or --api-key)
     Create(Box<CreateToken>),
-    /// End one participant token, or one token of an identity provider
+    /// Revoke one participant token, or one token of an identity provider
     #[command(after_help = CREDENTIAL_HELP)]
     Revoke(Box<RevokeToken>),
     /// Print the identity and permissions that a token, key or invite gives; without an argument, those of --token
@@ -46,7 +46,8 @@ pub struct CreateToken {
     #[arg(long, default_value = "24h", value_parser = duration::parse)]
     pub expires: Duration,
     /// Ask the gateway at --address to sign the token with this API key, instead of using the cluster token
-    // This flag has no environment variable, because an exported key would change the signer in existing scripts.
+    // This flag has no environment variable on purpose. Otherwise, exporting an API key would silently make existing
+    // scripts sign their tokens with that key instead of the cluster token.
     #[arg(long, value_name = "KEY")]
     pub api_key: Option<SecretText>,
     #[command(flatten)]
@@ -56,12 +57,13 @@ pub struct CreateToken {
 #[derive(Debug, Clone, Args)]
 #[command(mut_group("credential_source", |group| group.arg("id").required(true)))]
 pub struct RevokeToken {
-    // This field must come first: `ProjectFlags` makes all flags global that were defined before it.
+    // This field must come first. `ProjectFlags` marks every flag defined so far as global, which would include the
+    // flags of any earlier field.
     #[command(flatten)]
     pub flags: ProjectFlags,
     #[command(flatten)]
     pub revoked: CredentialArgs,
-    /// Id of the token, as `conclave token inspect` prints it, instead of the token
+    /// Id of the token to revoke, as `conclave token inspect` prints it; use it instead of passing the token
     #[arg(long)]
     pub id: Option<String>,
     /// With --id: the time at which the token expires, such as 2030-01-31T09:00:00Z [default: the cluster never forgets

@@ -68,7 +68,8 @@ pub async fn run(config: HostConfig) -> Result<()> {
         failed = failure.wait_for(Option::is_some) => failed.ok().and_then(|failed| failed.clone()),
     };
     if let Some(failed) = failed {
-        // Close the store first, so that the process does not abort in a flush. The failure matters more than this result.
+        // Close the store before exiting, so that the process does not abort in a flush. Ignore an error from closing:
+        // the original failure is the one to report.
         let _ = tokio::time::timeout(FAILED_STOP_TIMEOUT, running.stop()).await;
         bail!("{failed}");
     }
@@ -87,7 +88,8 @@ async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>
         return Ok(None);
     }
     let client = MetaClient::over(network_to_hosts(config.node_tls.as_ref())?, config.cluster.token.clone());
-    // Without an advertised address, binding the listener shows whether the address is free.
+    // Check that no running host uses the advertised address. A host without an advertised address needs no check,
+    // because binding its listener fails if the address is in use.
     if let Some(advertise) = &config.advertise {
         arrival::check_address_is_free(&client, &advertise.to_string()).await?;
     }
@@ -99,8 +101,8 @@ async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>
     Ok(Some(arrival::wait_until_place_can_be_taken(&client, table, &address).await))
 }
 
-/// Opens the data folder. If the cluster that was `found` has a node at this host's address, the folder takes over that
-/// node.
+/// Opens the data folder. `found` is the table of an existing cluster, if the host found one. If that table lists a
+/// node at this host's address, the folder takes that node's identity.
 fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterTable>) -> Result<DataFolder> {
     let origin = origin::choose(config, advertise, origin::used_folder(config)?.as_ref(), found.is_some())?;
     let folder = DataFolder::open(&config.data, &config.cluster.token, origin)?;
@@ -114,7 +116,8 @@ fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterT
 const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that the log writer gets to exit after the host has stopped.
 const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time that the last users of the store, such as a step of the scrub, get to finish after the log writer has exited.
+/// Time that tasks which still use the store, such as the scan for corruption (scrub), get to finish after the log
+/// writer has exited.
 const STORE_RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 const STORE_RELEASE_POLL: Duration = Duration::from_millis(10);
 

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-/// Name of the participant as which the MCP endpoint calls rooms.
+/// Participant name that the MCP endpoint uses in its calls to rooms.
 const PARTICIPANT: &str = "conclave-mesh";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
 /// Age at which a token is replaced. Until then the same token is used, so that the gateway verifies it only once.
@@ -38,7 +38,8 @@ pub(super) struct ProjectTokens {
 
 #[derive(Default)]
 struct Cache {
-    /// The newest table seen. All cached tokens were signed under the projects, keys and revocations of this table.
+    /// The newest cluster table seen. All cached tokens were signed while the projects, keys and revocations were those
+    /// of this table.
     table: Option<Arc<ClusterTable>>,
     tokens: HashMap<ProjectId, CachedToken>,
 }
@@ -66,8 +67,8 @@ impl ProjectTokens {
         }
     }
 
-    /// Locks the cache and gives it the newest table. If that table accepts other credentials than the previous one,
-    /// drops all tokens and notifies the receivers of [`Credentials::revocations`].
+    /// Locks the cache and updates it to the newest cluster table. If the accepted credentials differ from those of the
+    /// previous table, drops all cached tokens and notifies the receivers of [`Credentials::revocations`].
     fn current_cache(&self) -> MutexGuard<'_, Cache> {
         let mut cache = self.cache.lock();
         let Some(newest) = self.table.borrow().clone() else { return cache };

@@ -15,7 +15,8 @@ use tracing::{error, info};
 
 use crate::config::Address;
 
-/// Health check service names for readiness and liveness, the same as on a gateway's port for clients.
+/// Service names of the gRPC health checks for readiness and liveness. A gateway uses the same names on its client
+/// port.
 const READY: &str = "";
 const LIVE: &str = "live";
 

@@ -164,8 +164,8 @@ mod tests {
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
         let second = write_to_store_and_get_generation(root.path());
         assert!(second > 1 && write_to_store_and_get_generation(root.path()) == second);
-        // Replace the store with an empty folder, as if a new disk were mounted. The host must again start a new
-        // generation.
+        // Replace the store with an empty folder, as if a new disk were mounted. The host must again switch to a new
+        // store with a higher number.
         let store = folder(root.path()).store_path();
         fs::remove_dir_all(&store).expect("a lost disk");
         fs::create_dir(&store).expect("an empty disk");

@@ -32,8 +32,8 @@ pub fn explain(error: &anyhow::Error) -> String {
 /// - 4: the requested state entry or secret does not exist.
 /// - 1: any other failure.
 ///
-/// Scripts expect the first two results and need to tell them from real errors. clap uses status 2 for invalid
-/// arguments.
+/// Statuses 3 and 4 are normal outcomes for a script, which must be able to tell them from real errors. clap uses
+/// status 2 for invalid arguments.
 pub fn exit_status(error: &anyhow::Error) -> u8 {
     match reason_of(error) {
         Some(ErrorReason::ConditionFailed) => 3,
@@ -46,8 +46,8 @@ fn reason_of(error: &anyhow::Error) -> Option<ErrorReason> {
     error.downcast_ref::<ClientError>().and_then(|error| error.reason)
 }
 
-/// Returns the error's metadata if a condition of a commit did not hold. The failed condition of a single write has no
-/// `index`.
+/// Returns the error's metadata if a condition of a commit did not hold. Only a commit's error has the metadata key
+/// `index`, which tells it from a failed condition outside a commit.
 fn metadata_of_failed_commit_condition(error: &anyhow::Error) -> Option<&BTreeMap<String, String>> {
     let ClientError { reason, metadata, .. } = error.downcast_ref()?;
     (*reason == Some(ErrorReason::ConditionFailed) && metadata.contains_key("index")).then_some(metadata)

@@ -21,10 +21,12 @@ use names::NameError;
 
 /// Feature level from which hosts can decode the command that changes a node's state.
 const NODE_STATES_LEVEL: FeatureLevel = FeatureLevel(2);
-/// Time for which a command is offered to one list of hosts: long enough to pass two dead hosts and an election.
+/// Time for which the CLI tries to propose a command through one list of hosts. The time is long enough to try two dead
+/// hosts and to wait for an election.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(15);
-/// Number of times that the list of hosts is read from the newest table. If the metadata group accepts nothing for a
-/// minute, it has lost its majority and needs an operator.
+/// Number of attempts to propose a command. Each attempt takes the hosts of the metadata group from the newest cluster
+/// table. Together the attempts last a minute. A group that accepts nothing for that long has lost its majority and
+/// needs an operator.
 const PROPOSE_ATTEMPTS: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -101,7 +103,8 @@ fn select<'a>(
     let mut nodes: Vec<&Node> = Vec::new();
     for name in names {
         let found = names::matching(table, name);
-        // An address can be removed several times. The choice among those nodes matters only for resuming one.
+        // Several removed nodes may have had the same address, so one name can match all of them. That ambiguity is an
+        // error only when resuming a node.
         let is_choice_irrelevant = action != Action::Resume && found.iter().all(|node| node.state == NodeState::Gone);
         match found.as_slice() {
             [] if if_known => eprintln!("{name} is skipped: the cluster has no host of that name"),
@@ -116,8 +119,9 @@ fn select<'a>(
 
 fn reason_to_skip(table: &ClusterTable, action: Action, node: &Node) -> Option<&'static str> {
     match action {
-        // Below this level no node can be draining. From this level on, a node that is listed as up is resumed anyway,
-        // because the table may be older than a drain that has just begun.
+        // Below the feature level `NODE_STATES_LEVEL`, no node can be draining, so there is nothing to resume. From
+        // that level on, resume even a node that is listed as up, because the table may not yet show a drain that has
+        // just begun.
         Action::Resume => (table.feature_level < NODE_STATES_LEVEL).then_some("is up already"),
         _ => (node.state == NodeState::Gone).then_some("was removed already"),
     }
@@ -160,7 +164,8 @@ async fn set_states(client: &OperatorClient, nodes: &[&Node], state: NodeState) 
     Ok(revision)
 }
 
-/// Commits a command, also if the metadata group elects another leader or moves to other hosts meanwhile.
+/// Commits a command to the metadata group. Retries if the group elects another leader or moves to other hosts
+/// meanwhile.
 async fn propose(client: &OperatorClient, command: &MetaCommand) -> Result<TableRevision> {
     let mut last = MetaClientError::NoAddress;
     for _ in 0..PROPOSE_ATTEMPTS {
@@ -179,7 +184,8 @@ fn newest_table(client: &OperatorClient) -> Result<Arc<ClusterTable>> {
     client.table().borrow().clone().context("the table went away")
 }
 
-/// Describes what the action did to a node, and what the operator does next. `node` is the entry before the action.
+/// Describes what the action did to a node, and what the operator does next. `node` is the node's record in the cluster
+/// table before the action.
 fn result_and_next_step(action: Action, node: &Node) -> &'static str {
     match action {
         Action::BeginDrain => "is draining; `conclave status --moves` shows the progress",

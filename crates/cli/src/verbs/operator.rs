@@ -13,7 +13,7 @@ use crate::flags::{LeaderArgs, OperatorFlags};
 
 /// Timeout for responses from hosts.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
-/// Time without a table after which a command checks whether TLS is the cause.
+/// Time that a command waits for the cluster table before it checks whether a TLS problem causes the delay.
 const DIAGNOSE_AFTER: Duration = Duration::from_millis(500);
 
 /// Runs `conclave leader`.
@@ -33,7 +33,7 @@ pub async fn print_leader(leader: LeaderArgs) -> Result<()> {
     Ok(())
 }
 
-/// A client that streams the cluster table, and the hosts that it was started with.
+/// A client that streams the cluster table, together with the host addresses that the client was given at startup.
 pub(super) struct OperatorClient {
     client: TableClient,
     hosts: Vec<String>,
@@ -64,8 +64,9 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
     found.context("the table went away")
 }
 
-/// Explains a table that is late, because the table client retries without reporting why. Returns a TLS failure if no
-/// host answers and at least one call fails because of TLS. Waiting longer would not help then.
+/// Finds out whether TLS is the reason why the cluster table has not arrived; the table client retries without
+/// reporting errors. Returns a TLS failure if no host answers and at least one call fails because of TLS. Waiting
+/// longer would not help then.
 async fn tls_failure_of_all_hosts(client: &OperatorClient) -> Option<String> {
     tokio::time::sleep(DIAGNOSE_AFTER).await;
     let meta_client = client.meta_client();

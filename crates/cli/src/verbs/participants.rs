@@ -51,7 +51,8 @@ async fn run_attach(client: &Client, output: Output, attach: AttachArgs) -> Resu
         ..Default::default()
     };
     let attached = session.attach_participant(request).await?;
-    // Install the signal handlers before printing. Otherwise a prompt Ctrl-C would end the process without detaching.
+    // Install the signal handlers before printing. Otherwise a Ctrl-C right after the output would end the process
+    // without removing its participant from the room.
     let stopped = shutdown_signal();
     print_participants(output, &[attached.participant.context("the answer has no participant")?])?;
     let held = tokio::select! {

@@ -16,8 +16,8 @@ use super::print;
 use crate::flags::{Output, StatusArgs};
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
-/// Further keys of a host in JSON. The table omits them, because its column `state` is free text that scripts read up
-/// to the end of the line. `conclave node list` shows them as a table.
+/// Fields of a host that only the JSON output has. The table cannot get more columns after `state`, because scripts
+/// read that free-text column up to the end of the line. `conclave node list` shows these fields in a table.
 const HOST_JSON_KEYS: [&str; 3] = ["zone", "membership", "node"];
 const SHARD_COLUMNS: [&str; 9] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
@@ -54,7 +54,8 @@ pub async fn print_status(arguments: StatusArgs) -> Result<()> {
     }
 }
 
-/// Renders one record per host. `asked` has a report for each of the table's present nodes, in their order.
+/// Renders one output record per host. `asked` must have one report for each node of `table.present_nodes()`, in the
+/// same order.
 fn rendered_hosts(table: &ClusterTable, asked: &[HostReport], output: Output) -> Result<String> {
     let columns = match output {
         Output::Table => HOST_COLUMNS.to_vec(),
@@ -128,7 +129,7 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
     let from = running.and_then(|running| running.from).and_then(|from| Some((from.replica, address(from.node)?)));
     let to = running.and_then(|running| address(running.to?));
     let mut behind = behind_of(&members);
-    // While the leaving replica votes and has caught up, it counts in place of the replica that the move is filling.
+    // Do not list a move's new replica as behind while the replica that it replaces still votes and has caught up.
     if from.is_some() && behind_of(from.as_slice()).is_empty() {
         behind.retain(|host| Some(*host) != to);
     }

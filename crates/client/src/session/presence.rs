@@ -40,7 +40,8 @@ pub enum Change {
 }
 
 impl Presence {
-    /// Records that the session has queued an AttachParticipant or DetachParticipant frame, and waits for the reply.
+    /// Records that the session has queued an AttachParticipant or DetachParticipant frame whose reply has not arrived
+    /// yet.
     pub fn ask(&mut self) {
         self.changes += 1;
     }
@@ -48,8 +49,8 @@ impl Presence {
     /// Handles the reply to an AttachParticipant or DetachParticipant frame.
     ///
     /// If an AttachParticipant frame failed, returns the last AttachParticipant frame that succeeded. The caller must
-    /// resend the returned frame. The reason is a reconnect at the wrong moment: the new gateway may have received only
-    /// the failed frame, so it would not know the participant at all.
+    /// resend the returned frame. If the session has just reconnected, the new gateway may have received only the
+    /// failed frame, and would not know the participant at all.
     pub fn answered(&mut self, change: Change, result: &Result<Response, ClientError>) -> Option<Bytes> {
         self.changes -= 1;
         match (change, result) {

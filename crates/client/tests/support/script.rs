@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::await_with_timeout;
 
-/// Number of frames or elements that the test can send before the client reads them.
+/// Number of session frames or stream responses that the test can send before the client reads them.
 const SEND_BUFFER: usize = 16;
 /// Number of streams that clients can open before the test accepts them.
 const STREAMS: usize = 4;

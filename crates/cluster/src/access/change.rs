@@ -1,6 +1,7 @@
 //! Applies a change of a project's credentials to the cluster table.
 //!
-//! Every replica must reach the same table, so the limits and periods here may change only with a new feature level.
+//! Every replica must compute the same table from the same command. The limits and time periods in this module may
+//! therefore change only with a new feature level.
 
 use std::sync::Arc;
 
@@ -18,11 +19,14 @@ use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
 const HOUR_MS: u64 = 60 * 60 * 1_000;
-/// Time for which an ended key stays in the table, so that its users learn why they are refused.
+/// Time for which an expired or revoked API key stays in the cluster table, so that its users get an error that says
+/// why the key is refused.
 const ENDED_KEY_KEPT_MS: u64 = 30 * 24 * HOUR_MS;
-/// Time for which a revoked token stays in the table after its expiry, because the clocks of gateways differ.
+/// Time for which a token's revocation stays in the table after the token expires. A gateway whose clock is behind
+/// would otherwise accept the token again.
 const EXPIRED_TOKEN_KEPT_MS: u64 = HOUR_MS;
-/// Size up to which keys and providers may fill the table. The rest of `MAX_ACCESS_BYTES` is kept for revocations.
+/// Size up to which API keys and identity providers may fill the cluster table. The rest of `MAX_ACCESS_BYTES` is
+/// reserved for revoked tokens.
 const MAX_BYTES_BEFORE_REVOCATIONS: usize = MAX_ACCESS_BYTES / 4 * 3;
 
 /// A command that changes the credentials of one project.
@@ -107,7 +111,8 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
 
 fn create_key(table: &ClusterTable, access: &mut ProjectAccess, key: &ApiKeyRecord) -> Result<(), MetaRefusal> {
     let kid: KeyId = key.kid.parse()?;
-    // Key ids are random, so a key of this id comes from an earlier attempt of the same command.
+    // Key ids are random. If the project already has a key with this id, an earlier attempt of the same command created
+    // it.
     if access.keys.contains_key(&key.kid) {
         return Ok(());
     }
@@ -154,7 +159,8 @@ fn put_provider(
     Ok(())
 }
 
-/// Removes expired revocations, old ended keys, and the stored secret of a built-in key that has ended.
+/// Removes the revocations of expired tokens, and the records of API keys that stopped being valid long ago. Also
+/// removes the stored secret of a built-in signing key that is no longer valid.
 fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess, now: Timestamp) {
     access.revoked_tokens.retain(|_, expires| expires.0.saturating_add(EXPIRED_TOKEN_KEPT_MS) > now.0);
     let ended = access.keys.values().filter(|key| has_ended(key, now));
@@ -168,7 +174,8 @@ fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess,
     }
 }
 
-/// Refuses a change that raises one of the project's counts above its limit.
+/// Refuses a change that takes the project above its limit on API keys, revoked tokens, revoked participants or
+/// identity providers.
 fn check_counts(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
     let counts = |access: &ProjectAccess| {
         let is_counted = |key: &&ApiKeyRecord| !has_ended(key, now) && key.format() != ApiKeyFormat::BuiltIn;

@@ -1,6 +1,7 @@
 //! Records the controller's decisions: begins, reverses and ends moves.
 //!
-//! A replica that has left both its group's list and the group's move never returns. Its host erases it.
+//! Once the cluster table names a replica neither among its group's replicas nor in the group's move, the replica never
+//! rejoins the group. Its host erases it.
 
 use conclave_types::{Epoch, GroupId, ReplicaId};
 
@@ -47,12 +48,13 @@ fn begin(table: &mut ClusterTable, waiting: &WaitingMove) -> Result<(), MetaRefu
     exchange(table, waiting.group, leaving, joining)
 }
 
-/// Lists the leaving replica again, and lets the new replica leave instead.
+/// Reverses the group's running move: puts the leaving replica back into the replica list, and makes the new replica
+/// leave instead.
 fn reverse(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> {
     let running = take_move(table, group)?;
     let leaving = running.to.map(|node| listed_on(table, group, node)).transpose()?;
     exchange(table, group, leaving, running.from)?;
-    // The host of the returning replica may have lost its store during the move.
+    // The replica that was just listed again needs a new id if its host lost its store during the move.
     new_store::replace_lost_replicas_of_all_groups(table);
     Ok(())
 }
@@ -62,7 +64,8 @@ fn listed_on(table: &ClusterTable, group: GroupId, node: conclave_types::NodeUui
     listed.ok_or_else(|| TableError::new("node_uuid", format!("{node} holds no replica of group {}", group.0)))
 }
 
-/// Changes the group's replica list, and records the change as the group's move.
+/// Removes `leaving` from the group's replica list and adds `joining`. Records this change as the group's running
+/// replica move.
 fn exchange(
     table: &mut ClusterTable,
     group: GroupId,

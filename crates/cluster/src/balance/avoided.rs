@@ -8,16 +8,18 @@ use tokio::time::Instant;
 
 use super::decide::TARGET_TIMEOUT;
 
-/// Time for which such a host gets no new replicas.
+/// Time for which a host that could not run a new replica gets no further new replicas.
 const AVOID_FOR: Duration = Duration::from_secs(10 * 60);
 
-/// The time until which each host is avoided.
+/// Hosts that could not run a new replica, each with the time until which no replica is moved to it.
 #[derive(Default)]
 pub(super) struct AvoidedTargets(BTreeMap<NodeUuid, Instant>);
 
 impl AvoidedTargets {
-    /// Returns the hosts to avoid in this round. `failing` and `away` are the fields of [`Waits`](super::decide::Waits).
-    /// A host that is away is no longer avoided, because an operator may have repaired and restarted it.
+    /// Returns the hosts that must not receive replicas in this round. `failing` and `away` come from
+    /// [`Waits`](super::decide::Waits). A host is avoided for a while if it answers but takes too long to start a
+    /// replica that is moving to it (`failing`). A host that stops answering (`away`) is no longer avoided, because an
+    /// operator may be repairing and restarting it.
     pub fn observe(
         &mut self,
         failing: &BTreeMap<NodeUuid, Duration>,

@@ -1,4 +1,5 @@
-//! Decides, from one round of reports, which hosts count as lost and which moves begin, end or turn back.
+//! Decides, from one status report per host, which hosts count as lost and which replica moves begin, end or are
+//! reversed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,29 +11,30 @@ use super::plan::waiting_moves;
 use crate::command::{ChangePlacement, WaitingMove};
 use crate::table::{Move, NodeState, Replica};
 
-/// Maximum number of moves in the whole cluster. Each move copies a replica, which takes disk and network from clients.
+/// Maximum number of concurrent moves in the whole cluster. Each move copies a replica, and so competes with clients
+/// for disk and network bandwidth.
 pub(super) const MAX_MOVES: usize = 8;
-/// Maximum number of moves to one host. A host receives no more snapshots than that at a time.
+/// Maximum number of concurrent moves to one host. It matches the number of snapshots that a host receives at a time.
 pub(super) const MAX_MOVES_PER_TARGET: usize = 2;
-/// Time without an answer after which a move no longer waits for a host. A restart of the host usually takes less.
+/// Time for which a replica move waits for a host that does not answer. A restart of the host usually takes less.
 pub(super) const TARGET_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Rules {
     pub replace_after: Option<Duration>,
-    /// The replication that the cluster should have once it has enough hosts.
+    /// Number of replicas that each shard should have once the cluster has enough hosts.
     pub replication: usize,
 }
 
-/// For how long the controller has been waiting for hosts.
+/// For each unavailable host, the time for which the balancing controller has been waiting for it.
 #[derive(Default)]
 pub(super) struct Waits {
-    /// The hosts that do not answer.
+    /// The hosts that do not answer, each with the time for which it has been silent.
     pub away: BTreeMap<NodeUuid, Duration>,
     /// The hosts that answer, but do not run a replica that is moving to them.
     pub failing: BTreeMap<NodeUuid, Duration>,
 }
 
-/// Returns the decisions of one round.
+/// Returns the changes to replica placement that the balancer decides on in one round.
 pub(super) fn decide(health: &Health<'_>, waits: &Waits, rules: &Rules) -> ChangePlacement {
     let (table, Waits { away, failing }) = (health.table, waits);
     let mut change = ChangePlacement::keeping(table);
@@ -40,13 +42,15 @@ pub(super) fn decide(health: &Health<'_>, waits: &Waits, rules: &Rules) -> Chang
         rules.replace_after.is_some_and(|after| away >= after || table.moves.lost.contains(node))
     };
     change.lost = away.iter().filter(|(node, away)| is_lost(node, **away)).map(|(node, _)| *node).collect();
-    // Never settle for two replicas: such a group stops when either of its hosts does, so it is worse than one replica.
+    // Raise the replication only when enough hosts are up for the full target, so that it never rests at two replicas.
+    // A group of two stops when either host stops, so it is less available than a single replica.
     let up = table.nodes.values().filter(|node| node.state == NodeState::Up && health.answers(node.node)).count();
     if up >= rules.replication {
         change.replication = table.replication.max(rules.replication);
     }
     if change != ChangePlacement::keeping(table) {
-        // Moves are planned in the next round, from the table that has these changes.
+        // Return the change without planning moves. The next round plans them, from a table that already includes this
+        // change.
         return change;
     }
     let is_given_up = |node: NodeUuid| {
@@ -73,7 +77,8 @@ enum Verdict {
 
 fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl Fn(NodeUuid) -> bool) -> Verdict {
     let Some((leader, status)) = health.leader(group) else { return Verdict::Continue };
-    // A leader that does not know of the move yet may be about to change the voters in the opposite direction.
+    // Decide nothing until the leader's cluster table includes the move. With an older table, the leader may be about
+    // to change the voters in the opposite direction.
     let knows_move = health.reports.get(&leader.node).is_some_and(|host| host.table_revision >= running.began.0);
     if !knows_move || status.changing_members {
         return Verdict::Continue;
@@ -86,7 +91,8 @@ fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl 
     let leaving_votes = running.from.as_ref().map(votes);
     match (leaving_votes, target_learns) {
         (None | Some(false), false) => Verdict::End,
-        // The leaving replica has no vote to keep, so there is nothing to turn back to.
+        // The move is stuck, but the leaving replica is not a voter, so reversing the move would save no voter. End the
+        // move instead.
         (Some(false), true) if is_stuck => Verdict::End,
         (None | Some(true), _) if is_stuck => Verdict::Reverse,
         _ => Verdict::Continue,
@@ -104,7 +110,8 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
         if targets.len() >= MAX_MOVES {
             break;
         }
-        // A repair cannot wait for a ready host: the same loss that needs repairs may have made every host unready.
+        // A move that replaces an unreachable host's replica (a repair) does not need a ready target host. The loss of
+        // that host may have made all other hosts unready, so the repair could otherwise never begin.
         let is_repair = waiting.from.is_some_and(|node| !health.answers(node));
         let has_room = |node: NodeUuid| {
             health.reports.get(&node).is_some_and(|host| host.ready || is_repair)
@@ -119,12 +126,14 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
     begin
 }
 
-/// True if the move is safe now. A repair, which replaces a replica on a silent host, needs only enough voters.
+/// True if the move can safely begin now. A move that replaces a replica on a silent host needs only enough voters in
+/// its group. Any other move requires that moves are not paused and that all staying replicas are healthy.
 pub(super) fn may_begin(health: &Health<'_>, waiting: &WaitingMove, is_paused: bool) -> bool {
     match waiting.from {
         Some(node) if !health.answers(node) => health.has_enough_voters(waiting.group),
         from => {
-            // The leaving replica itself need not be healthy: it may be the reason why its host is drained.
+            // Only the replicas that stay must be healthy. A fault of the leaving replica may be the very reason why
+            // its host is being drained.
             let healthy = health.healthy_voters(waiting.group);
             let mut staying = health.table.members(waiting.group).filter(|(replica, _)| Some(replica.node) != from);
             !is_paused && staying.all(|(replica, _)| healthy.contains(&replica))

@@ -8,9 +8,11 @@ use conclave_types::{GroupId, NodeUuid, ReplicaId};
 use super::Reports;
 use crate::table::{ClusterTable, Replica, ShardState};
 
-/// Number of log entries by which a healthy replica may lag. Hosts report at different moments while writes continue.
+/// Number of log entries by which a healthy replica may lag. Hosts report their log positions at different moments, so
+/// during writes even an up-to-date replica can seem to lag.
 const MAX_LAG: u64 = 1_000;
-/// Number of healthy voters that every group must have before any move begins that is not a repair.
+/// Number of healthy voters that every Raft group must have before a replica move may begin. Moves that repair a group
+/// are exempt.
 const MIN_HEALTHY_VOTERS: usize = 2;
 
 pub(super) struct Health<'a> {
@@ -66,7 +68,8 @@ impl<'a> Health<'a> {
         is_active && needed.is_some_and(|needed| self.healthy_voters(group).len() >= needed)
     }
 
-    /// Returns the nodes that know of a move to them, and do not run the move's new replica.
+    /// Returns the target nodes of running moves that have seen their move in the cluster table, but do not run the new
+    /// replica.
     pub fn targets_without_replica(&self) -> impl Iterator<Item = NodeUuid> {
         self.table.moves.running.iter().filter_map(|(group, running)| {
             let (new, _) = self.table.members(*group).find(|(replica, _)| Some(replica.node) == running.to)?;
@@ -75,7 +78,8 @@ impl<'a> Health<'a> {
         })
     }
 
-    /// Returns a silent node whose listed replica of the group has not become a voter.
+    /// Returns a node that does not answer, and whose replica of the group is listed in the cluster table but is not a
+    /// voter yet.
     pub fn silent_learner(&self, group: GroupId) -> Option<NodeUuid> {
         let (_, leader) = self.leader(group)?;
         let mut listed = self.table.members(group).map(|(replica, _)| replica);
@@ -83,7 +87,8 @@ impl<'a> Health<'a> {
         found.map(|replica| replica.node)
     }
 
-    /// Returns a group that lacks voters, if there is one. Such a group pauses all moves except repairs.
+    /// Returns a group that has too few healthy voters, if there is one. While such a group exists, all replica moves
+    /// except repairs are paused.
     pub fn endangered_group(&self) -> Option<GroupId> {
         self.table.groups().find(|group| !self.has_enough_voters(*group))
     }

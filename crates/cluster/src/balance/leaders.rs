@@ -11,9 +11,10 @@ use super::health::Health;
 use crate::client::MetaClient;
 use crate::table::NodeState;
 
-/// Maximum number of transfers in one round. Each transfer pauses its shard, and more at once would pause each longer.
+/// Maximum number of leadership transfers in one round. Each transfer pauses its shard, and more concurrent transfers
+/// would make each pause longer.
 const MAX_TRANSFERS: usize = 4;
-/// Time over which load is averaged. A shorter burst moves no leader.
+/// Time over which a shard's load is averaged, so that a short burst of load does not cause a leadership transfer.
 const LOAD_WINDOW: Duration = Duration::from_secs(20);
 
 /// Measures each shard's load as the number of log entries that its leader applies per second.
@@ -61,7 +62,8 @@ impl Transfer {
     }
 }
 
-/// Chooses the next transfers. Only the `settled` hosts receive leaderships.
+/// Chooses the next leadership transfers. Only the hosts in `settled`, which have been ready for long enough, can
+/// become leaders.
 pub(super) fn choose_transfers(health: &Health<'_>, settled: &BTreeSet<NodeUuid>, load: &LoadMeter) -> Vec<Transfer> {
     let table = health.table;
     let led = |shard: ShardId| {

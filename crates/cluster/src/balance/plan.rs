@@ -22,7 +22,8 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     let of_metadata = plan_moves(&metadata).into_iter().map(|planned| (GroupId::META, planned));
     let of_shards = plan_moves(&shards).into_iter().map(|planned| (planned.shard.group(), planned));
     let waiting = of_metadata.chain(of_shards).map(|(group, planned)| {
-        // A group cannot change its voters while it waits for a silent learner, so a repair replaces that learner first.
+        // A repair is a move away from a node that does not answer. A group cannot change its voters while one of its
+        // learners does not answer either, so the repair replaces that learner first.
         let is_repair = planned.from.is_some_and(|node| !health.answers(node));
         let learner = is_repair.then(|| health.silent_learner(group)).flatten();
         WaitingMove { group, from: learner.or(planned.from), to: planned.to }
@@ -30,8 +31,9 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     waiting.collect()
 }
 
-/// Describes a node for the planner. Leaves out a silent node whose replicas must move: the planner moves replicas on
-/// unknown nodes first, and a shard's other moves have to wait for this repair.
+/// Describes a node for the planner. Returns `None` for a draining or lost node that does not answer. The planner gives
+/// priority to moving replicas off nodes that are missing from its input. This repair must come first, because it
+/// blocks the shard's other moves.
 fn plan_node(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
     let state = match (node.state, health.answers(node.node)) {
         (NodeState::Draining, true) => PlanState::Leaving,
@@ -39,7 +41,8 @@ fn plan_node(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
         (_, true) if health.avoided.contains(&node.node) => PlanState::Draining,
         (_, true) => PlanState::Up,
         (_, false) if health.table.moves.lost.contains(&node.node) => return None,
-        // A host that is away for a moment keeps its replicas and gets no new ones.
+        // Treat a host that does not answer, but is not lost yet, as draining. It then keeps its replicas and gets no
+        // new ones.
         (_, false) => PlanState::Draining,
     };
     Some(PlanNode { node: node.node, zone: node.zone.clone(), weight: 1, state })

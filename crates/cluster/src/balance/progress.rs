@@ -60,7 +60,8 @@ impl fmt::Display for MoveStep {
     }
 }
 
-/// Describes the moves of a cluster, by the rules that the controller follows.
+/// Returns the running and the waiting replica moves, and the reason if moves are paused. Uses the same rules as the
+/// controller that starts the moves.
 pub fn progress(table: &ClusterTable, reports: &Reports) -> Progress {
     let health = Health::new(table, reports);
     let running: Vec<_> =

@@ -1,4 +1,5 @@
-//! Runs the controller's decisions against a model of the hosts, in which each group follows the table one round later.
+//! Tests the decisions about replica moves against a model of the hosts. In the model, each Raft group adopts the
+//! cluster table's membership one round after the decision.
 
 use std::collections::BTreeSet;
 
@@ -70,7 +71,8 @@ impl Model {
         true
     }
 
-    /// Lets each group whose new replicas are reachable change its voters.
+    /// Sets each group's voters to the replicas in the cluster table, unless one of the group's new replicas is on a
+    /// host that does not answer.
     fn follow_table(&mut self) {
         for (group, voters) in &mut self.voters {
             let listed: Vec<Replica> = self.table.members(*group).map(|(replica, _)| replica).collect();
@@ -123,7 +125,8 @@ fn silent_host_is_replaced_after_the_set_time_and_gets_a_share_when_it_returns()
     assert!(!model.decide(), "switched off");
     model.rules.replace_after = Some(REPLACE_AFTER);
     assert!(model.decide());
-    // A new metadata leader starts its timers again, and must not forget the lost host.
+    // Simulate a new metadata leader, which measures each host's absence from zero again. The host must still count as
+    // lost.
     model.waits.away.insert(node(1), Duration::ZERO);
     model.settle();
     assert_eq!((model.table.replicas_held_by(node(1)), model.table.moves.lost.len()), (0, 1));
@@ -208,12 +211,14 @@ fn leaders_move_only_to_settled_hosts() {
 
 #[test]
 fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
-    // The numbers of leaders are balanced, so only load can cause a transfer.
+    // Host that leads each shard. The hosts lead nearly the same number of shards, so only load can cause a leadership
+    // transfer.
     const LEADER_OF_SHARD: [u8; 4] = [1, 1, 2, 3];
     let model = Model::new(running_cluster(3));
     let settled = BTreeSet::from([1, 2, 3].map(node));
     let (mut meter, start) = (LoadMeter::default(), Instant::now());
-    // Observes that both shards of the first host have applied `entries` since the start, and the other shards none.
+    // Gives the load meter reports in which each of the first host's two shards has applied `entries` log entries since
+    // the start. The other shards have applied none.
     let mut transfers_after = |seconds: u64, entries: u64| {
         let mut reports = model.reports();
         for (host, report) in &mut reports {

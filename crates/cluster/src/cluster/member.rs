@@ -33,7 +33,7 @@ impl Member {
             .map(drop)
     }
 
-    /// Fails if every host that this host could get its first table from has another cluster token.
+    /// Waits until this host has a cluster table. Fails if all seed hosts reject this host's cluster token before then.
     async fn check_token(&self) -> Result<(), ClusterError> {
         let mut pause = Backoff::default();
         loop {
@@ -50,7 +50,8 @@ impl Member {
         }
     }
 
-    /// Records the other hosts in the data folder, once the list of initial hosts no longer names them all.
+    /// Saves the addresses of the other hosts in the data folder, for the next start. Does nothing on a founding host
+    /// whose initial host list still names all the other hosts.
     fn remember_other_hosts(&self, table: &ClusterTable, folder: &DataFolder) {
         let others = table.present_nodes().filter(|other| other.node != self.endpoint.node);
         let others: BTreeSet<String> = others.map(|other| other.address.clone()).collect();
@@ -79,7 +80,8 @@ impl Member {
                 }
                 continue;
             };
-            // A folder that no cluster has listed yet stays free to take the place of a lost host at its next start.
+            // Record the cluster id in a new data folder only once the table lists this node. Until then the folder
+            // counts as new, so at its next start the host can still take the place of a lost host.
             if folder.cluster().is_some() || table.node(self.endpoint.node).is_some() {
                 folder.learn_cluster(table.cluster)?;
                 self.remember_other_hosts(&table, folder);

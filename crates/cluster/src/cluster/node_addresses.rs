@@ -18,11 +18,11 @@ impl Cluster {
         Some(self.endpoint.table.borrow().as_ref()?.node(node)?.address.clone())
     }
 
-    /// Asks other hosts for the node's address, and yields each answer as it arrives. The caller must limit the time,
-    /// because a host answers only once its table is newer than this host's.
+    /// Asks other hosts for the node's address, and yields each answer as it arrives. A host answers only once its
+    /// cluster table is newer than this host's. That may never happen, so the caller must set a timeout.
     ///
-    /// While the cluster is being founded, no host has a table. A host without a table therefore also asks each of the
-    /// hosts that it was started with for its node id.
+    /// While the cluster is being founded, no host has a cluster table. So if this host has no table, it also asks each
+    /// seed host for that host's own node id, to find out whether the seed is `node`.
     pub fn reported_addresses(&self, node: NodeUuid) -> BoxStream<'static, String> {
         let own_table = self.endpoint.table.borrow().clone();
         let members = own_table.iter().flat_map(|table| table.members(GroupId::META));

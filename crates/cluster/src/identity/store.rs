@@ -26,7 +26,7 @@ use super::{DataFolder, FolderError, Identity, Origin, io_error};
 pub const FIRST_STORE: u32 = 1;
 
 const STORE: &str = "store";
-/// Maximum length of the stored reason, which is only read by operators.
+/// Maximum length of the stored reason why a store is unusable. Only operators read the reason.
 const MAX_REASON_BYTES: usize = 512;
 
 /// Handle for marking the current store as unusable. May be used from any thread.
@@ -56,7 +56,8 @@ pub struct Successor {
 }
 
 impl DataFolder {
-    /// Number of the store in use, from 1.
+    /// Returns the number of the store (the database in the data folder) that is in use. The first store has number 1,
+    /// and each replacement gets a higher number.
     pub fn store(&self) -> u32 {
         self.identity.record.lock().store
     }

@@ -19,7 +19,8 @@ pub struct Moves {
     pub ended: u64,
 }
 
-/// An unfinished change of one group's replicas. The group's replica list already shows the result.
+/// An unfinished change of one group's replicas. The cluster table already lists the replicas that the group will have
+/// after the change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Move {
     /// The replica that leaves the group. It keeps running until the move ends.
@@ -45,7 +46,8 @@ impl ClusterTable {
         self.moves.running.get(&group)?.from
     }
 
-    /// Returns the replicas of a group that must keep running: the listed replicas, then the leaving one.
+    /// Returns the replicas of a group that must keep running: first those that the table lists, then the replica that
+    /// an unfinished move is removing.
     pub fn running_replicas(&self, group: GroupId) -> impl Iterator<Item = Replica> {
         self.members(group).map(|(replica, _)| replica).chain(self.leaving_replica(group))
     }

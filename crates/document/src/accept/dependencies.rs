@@ -280,9 +280,9 @@ impl Visitor for Copying<'_, '_> {
         Ok(())
     }
 
-    /// Replaces the values in the block that the server refuses to store with deleted elements. Yjs merges a client's
-    /// consecutive values into one block, so the block may also contain valid values. The valid values are kept, even
-    /// if the room already has them.
+    /// Replaces each unstorable value in the block with a deleted element. Yjs merges a client's consecutive values
+    /// into one block, so the block may also contain valid values. The valid values are kept, even if the room already
+    /// has them.
     fn flawed(&mut self, block: &Block, reason: UpdateError) -> Result<(), UpdateError> {
         if !self.reach.takes(block) {
             return Ok(());

@@ -86,8 +86,8 @@ struct Known {
     place: Place,
 }
 
-/// Maximum number of elements that `RootTypeNameFinder` visits per update. Once the limit is reached, reports omit the root
-/// type's name, which is only informative.
+/// Maximum number of elements that `RootTypeNameFinder` visits per update. After that, reports of rejected content omit
+/// the name of the Yjs root type that the content belongs to. The name is only a hint for the user.
 const MAX_STEPS: usize = 1 << 20;
 
 impl<'a> RootTypeNameFinder<'a> {

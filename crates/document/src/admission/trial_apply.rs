@@ -95,8 +95,8 @@ fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     (bytes, known)
 }
 
-/// Encodes one client's elements for the stub document. The elements at the clocks in `types` are nested arrays, and
-/// all others are deleted elements.
+/// Encodes one Yjs client's elements for the stub document, to which an update is applied as a test. `types` lists the
+/// clocks whose elements are encoded as nested arrays. All other elements are encoded as deleted.
 fn section(
     bytes: &mut Vec<u8>,
     client: YjsClient,

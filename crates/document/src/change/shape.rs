@@ -74,7 +74,8 @@ pub fn kept(value: &Value) -> In {
 pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
     match out {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
-        // Only arrays without text can be iterated. The last match arm copies an array that contains text as a string.
+        // Iterate only over arrays that contain no text. If an array contains text, the last match arm copies it as a
+        // string.
         Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }

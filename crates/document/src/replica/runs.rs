@@ -1,4 +1,5 @@
-//! Maps text positions to element clocks, as long as only one replica has edited the text.
+//! Maps text positions to the Yjs clocks of the characters there. Works only as long as a single replica has edited the
+//! text.
 //!
 //! yrs finds a position by walking the text from its start. Replaying a long edit history through yrs therefore takes
 //! quadratic time (13,000 edits per second in a text of 100,000 characters). A replica that is the only writer knows

@@ -14,7 +14,8 @@ use yrs::{Any, Out, ReadTxn, Snapshot, Text, TextRef, TransactionMut};
 /// only.
 const MAX_STEPS: usize = 1 << 22;
 
-/// Yjs snapshots of the document's present and earlier state, taken before the restore began.
+/// Yjs snapshots of the document's current state and of the earlier state to restore. Both are taken before the restore
+/// begins.
 pub struct Identities {
     present: Snapshot,
     past: Snapshot,

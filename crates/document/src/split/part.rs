@@ -11,10 +11,10 @@ use crate::state_vector::{varint_encoded_len, write_varint};
 use crate::structure::cut::{Rest, Taken};
 use crate::structure::{Block, Id, Place};
 
-/// Maximum number of clients that one block refers to: its author and the authors of its two neighbours.
+/// Maximum number of Yjs clients that one block refers to: its author and the authors of its left and right origins.
 const MAX_CLIENTS_PER_BLOCK: usize = 3;
 
-/// Size limits for parts.
+/// Size limits for the parts into which a large update is split.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
     /// Maximum size in bytes of a part with more than one element.

@@ -35,7 +35,8 @@ pub fn read(cursor: &mut Cursor<'_>, kind: u8) -> Result<Read, UpdateError> {
     let mut flaw = None;
     let len = match kind {
         DELETED => return Ok(Read::of(cursor.number()?, Content::Deleted)),
-        // Legacy JSON content is unsupported: Yjs has not written it for years, and yrs reads one string too many.
+        // Legacy JSON content is unsupported: Yjs has not written it for years, and yrs decodes it wrongly by reading
+        // one string too many.
         JSON => {
             let values = cursor.count(1)?;
             for _ in 0..values {
@@ -116,7 +117,7 @@ const BUFFER: u8 = 116;
 
 /// Number of levels beyond the nesting limit that the parser still reads. A value beyond the nesting limit cannot be
 /// stored. The parser still looks for the end of the value, so that the rest of the update can be kept. No real value
-/// is this deep.
+/// comes near this number of levels.
 const MAX_READ_NESTING: usize = 1 << 14;
 
 /// An array or map that is being read.

@@ -1,4 +1,4 @@
-//! Tests documents with very many clients, each of which depends on the previous client.
+//! Tests documents with very many Yjs clients, in which each client's edit depends on the previous client's edit.
 
 use bytes::Bytes;
 use conclave_document::{admit, compact, diff, to_json};

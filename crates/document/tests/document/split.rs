@@ -88,7 +88,7 @@ fn paste(author: &Author, random: &mut Random) -> Bytes {
     Bytes::from(txn.encode_update_v1())
 }
 
-/// Appends to each pasted text and array.
+/// Appends one element to each of the root types `emoji`, `text` and `values`, and returns the update.
 fn append(author: &Author) -> Bytes {
     let mut txn = author.doc.transact_mut();
     for root in ["emoji", "text"] {

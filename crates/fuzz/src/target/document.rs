@@ -52,7 +52,7 @@ impl Target for Documents {
             }
             let mut next = held.clone();
             next.keep(update.clone(), &clocks);
-            // Skip the update if the document could no longer be read or compacted with it.
+            // Skip the update if applying it would make the document impossible to read or compact.
             if next.check().is_err() {
                 outcome = Outcome::Unread;
                 continue;

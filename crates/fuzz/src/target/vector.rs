@@ -11,7 +11,7 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// The documents against which diffs are computed.
+/// Fuzz target for state vectors. Holds the documents that are diffed against each state vector.
 pub struct Vectors {
     bases: Vec<Base>,
 }

@@ -1,4 +1,5 @@
-//! Follows a verified caller while its calls are open: signs its claims for hosts, and notices when its access ends.
+//! Tracks an authenticated caller while its calls are open. Signs the caller's claims for the hosts, and notices when
+//! its credential expires or is revoked.
 
 use std::future::pending;
 use std::sync::Arc;
@@ -60,7 +61,7 @@ impl Caller {
         Caller { claims, signer: ClaimsSigner(Arc::new(shared)) }
     }
 
-    /// Returns a caller that nothing revokes.
+    /// Returns a caller for tests, whose credential is never revoked.
     #[cfg(test)]
     pub fn of(claims: Claims, clock: Arc<dyn Clock>) -> Caller {
         let credential = Credential::ApiKey { kid: String::new(), operator: false };
@@ -87,12 +88,13 @@ impl Caller {
                 error = self.wait_for_revocation() => error,
             }
         };
-        // A stream polls this future with each of its messages. `FuturesUnordered` passes a poll on only if `end`
-        // itself was woken, which spares the locks that all streams of the gateway share.
+        // A stream polls this future for each of its messages, and polling `end` takes locks that all streams of the
+        // gateway share. `FuturesUnordered` avoids that cost: it polls `end` only if `end` itself was woken.
         FuturesUnordered::from_iter([end]).select_next_some().await
     }
 
-    /// Reads the wall clock once and then uses timers, so that a jump of the wall clock does not close open streams.
+    /// Waits until the caller's credential expires. Reads the wall clock only once and then uses timers, so that a jump
+    /// of the wall clock does not close open streams.
     async fn wait_for_expiry(&self) {
         let mut counted = self.signer.0.clock.wall();
         loop {
@@ -105,7 +107,8 @@ impl Caller {
         }
     }
 
-    /// Waits until the caller's credential is revoked or its key ends, and returns the error for the caller.
+    /// Waits until the caller's credential is revoked or the key behind it expires, and returns the error for the
+    /// caller.
     pub async fn wait_for_revocation(&self) -> ApiError {
         let Shared { renewed, clock, revocations, .. } = &*self.signer.0;
         let mut tables = revocations.table.clone();
@@ -119,7 +122,8 @@ impl Caller {
                 Some(Ok(Some(end))) => end.0.saturating_sub(now.0).min(MAX_SLEEP_MS),
                 Some(Ok(None)) | None => MAX_SLEEP_MS,
             };
-            // The previous turn's registration is dropped only after this one is made, so no revocation gets lost.
+            // Watch the room key for a revocation. The assignment drops the previous iteration's watch only after the
+            // new watch exists, so no revocation is missed.
             room_key = match identity.credential {
                 Credential::RoomKey(id) => Some(revocations.room_keys.watch(id)),
                 _ => None,

@@ -1,7 +1,8 @@
 //! Asks the leaders of shards what room keys allow, and notices when the key of an open stream is revoked.
 //!
-//! Room keys are too many for the cluster table, so no change is pushed to gateways. Instead a gateway regularly asks
-//! about all keys of its open streams, with one call for each shard and batch.
+//! There are too many room keys to store them in the cluster table, so gateways are not notified when a key is revoked.
+//! Instead, a gateway regularly looks up the keys of all its open streams. It groups the keys by shard, and makes one
+//! call per batch of keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -30,7 +31,8 @@ use crate::unary::Call;
 const LOOK_UP_PATH: &str = "/conclave.internal.v1.RoomKeyLookupService/LookUpRoomKeys";
 /// Maximum number of revoked keys that a gateway remembers; about 3 MiB.
 const MAX_GONE_KEYS: usize = 65_536;
-/// Time between two checks. Half of the two seconds within which a revocation must end streams.
+/// Interval between checks for revoked room keys. A revocation must end the key's streams within two seconds, and the
+/// interval is half of that.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The room keys of the gateway's open streams. Each key has a token that is cancelled when the key is revoked.
@@ -38,7 +40,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct RoomKeysInUse(Mutex<BTreeMap<RoomKeyId, Weak<CancellationToken>>>);
 
 impl RoomKeysInUse {
-    /// Has the key checked for as long as the returned token is held.
+    /// Returns a token that is cancelled when the room key is revoked. The gateway polls for the key's revocation as
+    /// long as the token is held.
     pub fn watch(&self, id: RoomKeyId) -> Arc<CancellationToken> {
         let mut keys = self.0.lock();
         let known = keys.entry(id).or_default();
@@ -86,7 +89,8 @@ impl RoomKeysInUse {
     }
 
     async fn check(&self, authority: &Authority, table: &ClusterTable, ids: &[RoomKeyId]) {
-        // A shard that does not answer serves no stream either, so its streams may stay open until it answers.
+        // If the lookup fails, leave the streams open until a later lookup succeeds. That is safe, because a shard that
+        // does not answer lookups sends no data on its streams either.
         let Ok(grants) = look_up(authority, table, ids).await else { return };
         let keys = self.0.lock();
         let gone = ids.iter().zip(grants).filter(|(_, grant)| !grant.found);
@@ -94,13 +98,15 @@ impl RoomKeysInUse {
     }
 }
 
-/// Room keys that their room no longer has. Key numbers are never reused, so this knowledge stays true. A revoked key
-/// keeps its valid signature, and would otherwise let its holder load a host with lookups.
+/// Cache of the room keys that are known not to exist any more. Key numbers are never reused, so an entry never becomes
+/// outdated. A revoked key still has a valid signature, so without this cache its holder could flood a host with key
+/// lookups.
 #[derive(Default)]
 pub(super) struct GoneRoomKeys(Mutex<BTreeSet<RoomKeyId>>);
 
 impl GoneRoomKeys {
-    /// Returns what a key allows, and asks the key's room unless the key is known to be gone.
+    /// Returns the permissions of a room key, by asking the key's room. Skips that request if an earlier lookup found
+    /// that the key does not exist.
     pub async fn look_up(
         &self,
         authority: &Authority,
@@ -149,7 +155,8 @@ fn shard_of(table: &ClusterTable, id: &RoomKeyId) -> ShardId {
     conclave_placement::shard_of(id.room.slot, table.shard_count())
 }
 
-/// Returns an identity without rights. The host checks only that a gateway has signed it.
+/// Returns an identity without rights, for the gateway's own lookups of room keys. The host checks only that a gateway
+/// has signed the identity.
 fn gateway_identity() -> Identity {
     let claims = Claims {
         project: "gateway".parse().expect("a valid project id"),

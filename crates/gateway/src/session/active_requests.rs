@@ -8,7 +8,8 @@
 //!   resumed subscription therefore skips no event.
 //!
 //! If a client resumes its session at another gateway, the new gateway knows none of these requests. The client must
-//! resend them itself, with sequence number 0. A gateway uses the same sequence number after a failover.
+//! resend them itself, with sequence number 0. A gateway also uses sequence number 0 when it resends them after a
+//! failover.
 //!
 //! If a request does not fit in the memory budget, the gateway remembers only that the request exists, and cannot
 //! resend it. After a host failure, the gateway tells the client that the request has ended, so that the client can
@@ -116,8 +117,8 @@ impl ActiveRequests {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
-            // Credit, Unsubscribe and DetachParticipant frames take effect here as soon as they are sent. Waiting for a
-            // reply would be wrong, because a host failure may lose the reply.
+            // The gateway updates its records as soon as it forwards a Credit, Unsubscribe or DetachParticipant frame.
+            // Waiting for a reply would be wrong, because a host failure may lose the reply.
             body::CREDIT => {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
@@ -165,7 +166,8 @@ impl ActiveRequests {
         }
     }
 
-    /// Records the reply to `frame`, and activates the request if it succeeded.
+    /// Records the reply to the request in `frame`. If a Subscribe or AttachParticipant request succeeded, remembers it
+    /// as active, so that it is resent after a failover.
     pub fn answered(&mut self, sequence: u64, reply: Option<Body<'_>>, frame: &[u8]) {
         // Fast path: usually no Subscribe or AttachParticipant request is pending, so the reply cannot activate one.
         if self.asked.is_empty() {

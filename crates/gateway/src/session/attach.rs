@@ -41,7 +41,7 @@ pub struct Attached {
     pub _guard: OpenStreamGuard,
 }
 
-/// A host stream that failed while its session continues.
+/// Describes the failure of a session's stream to a host. The session itself continues on a new stream.
 pub struct Lost {
     pub host: ShardHost,
     pub failed: Failed,

@@ -53,7 +53,7 @@ pub struct Relay<'a> {
     /// Error frames for the subscriptions and the participant that the gateway could not restore after a failover. The
     /// client receives these frames after the new host's Welcome.
     ended: Vec<Bytes>,
-    /// Data queued for the client. The host is not read while this queue is non-empty.
+    /// Data queued for the client. The relay does not read from the host while this queue is non-empty.
     to_client: VecDeque<Bytes>,
     /// Set when the session must leave this host, because the host sent GoAway or is no longer the leader.
     leave: Option<Failed>,
@@ -185,8 +185,8 @@ impl<'a> Relay<'a> {
         Ok(())
     }
 
-    /// Replies with an error to each frame whose method some host does not support yet during an upgrade. Returns the
-    /// remaining frames.
+    /// Replies with an error to each frame whose method is not yet supported by all hosts, which happens during an
+    /// upgrade. Returns the remaining frames.
     fn reject_unsupported_methods(&mut self, run: Run) -> Run {
         run.filter(|frame| {
             let Ok(envelope @ ClientEnvelope { sequence: reply_to @ 1.., body: Some(body), .. }) =
@@ -198,7 +198,8 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
-            // Another gateway, which already knew of a higher feature level, may have forwarded a resent write.
+            // If the client has resent this write, it may already have taken effect. The client's previous gateway may
+            // have known of a higher feature level, and forwarded the write.
             let may_have_taken_effect = envelope.is_durable() && reply_to <= self.session.sent_earlier;
             let error = if may_have_taken_effect { ApiError::outcome_unknown() } else { error };
             let body = Some(server_frame::Body::Status(error.into()));

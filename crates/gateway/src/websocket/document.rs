@@ -141,9 +141,9 @@ async fn acquire_large_message_permit(
     Some((large.take()?, turn))
 }
 
-/// Waits for a write to the editor, which may be slow. The editor may also be waiting for the gateway's single permit
-/// to process a large message. If the permit arrives during the write, this function releases it, so that a slow editor
-/// does not block other editors.
+/// Waits for a write to the editor, which may be slow. Meanwhile, this editor's task may be queued for the gateway's
+/// single permit to process a large message (`in_line`). If the task gets the permit during the write, this function
+/// releases the permit at once, so that a slow editor does not block other editors.
 async fn write_without_holding_permit<T>(
     writing: impl Future<Output = T>,
     in_line: bool,

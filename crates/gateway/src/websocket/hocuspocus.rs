@@ -200,8 +200,9 @@ impl Serving<'_> {
                 Ok(())
             }
             (Ok(_), Some(_)) => Err(Some(Close::new(Close::UNAUTHENTICATED, "a newer token allows something else"))),
-            // The token may be fine, for instance if its identity provider is unreachable. Applications treat a denial
-            // as final, so close the socket instead, and the editor tries again.
+            // The failure is temporary, for example because the identity provider is unreachable, so the token may be
+            // valid. Applications treat a denial as final. Close the socket instead of denying, so that the editor
+            // tries again.
             (Err(close), None) if !close.is_permanent_failure() => Err(Some(close)),
             (Err(close), None) => {
                 if !self.unopened.contains_key(name) {

@@ -143,7 +143,8 @@ impl Socket {
     async fn put(&mut self, message: Message) -> Result<(), Gone> {
         let mut message = Some(message);
         let putting = self.line.retry_while_would_block(|now| match message.take() {
-            // The library buffers the message even if it returns `WouldBlock`.
+            // The WebSocket library buffers the message even if it returns `WouldBlock`, so a retry only needs to
+            // flush.
             Some(message) => self.frames.write(now, message),
             None => self.frames.flush(now),
         });

@@ -1,4 +1,5 @@
-//! Tests mounted services, and their calls to the gateway over the in-process network.
+//! Tests HTTP services that a gateway serves under a path prefix (mounted services). Also tests their calls to the
+//! gateway over the in-process network.
 
 use std::convert::Infallible;
 

@@ -1,8 +1,8 @@
 //! Handler of `RoomService.Commit`.
 //!
-//! Each write is validated and authorized by the handler of the call that makes the same write alone. The leader never
-//! refuses a commit because a condition does not hold. Only the state machine does, because only it recognises a retry,
-//! and only it sees the writes that are still on their way through the log.
+//! Each kind of write also exists as a single call, and that call's handler validates and authorizes the write here
+//! too. The leader proposes a commit even if a condition seems not to hold. Only the state machine can decide that: it
+//! alone recognises a retry, and it sees the earlier writes that the leader has proposed but not yet applied.
 
 mod conditions;
 mod errors;

@@ -25,7 +25,8 @@ pub trait Handler: Call {
     /// Validates the fields of the request and returns the work to do. The caller's permission (the method's scope) has
     /// been checked already.
     ///
-    /// A session reads no further frame until this method returns, so slow work belongs in [`read`].
+    /// A session reads no further frame until this method returns. Do slow work in the future that is passed to
+    /// [`read`] instead.
     fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
 
     /// Returns the error for an unexpected outcome. Either the state machine refused the operation, or there is a bug.
@@ -59,7 +60,7 @@ pub enum Admitted<T> {
     Read(BoxFuture<'static, Result<T, Fault>>),
     /// A queue receive. In a session it runs concurrently with later frames, because it may wait for a minute.
     Receive(BoxFuture<'static, Result<T, Fault>>),
-    /// The work is done already.
+    /// The handler has already produced the result.
     Done(T),
     /// The request is a retry, and its first attempt may have had an effect that must not be repeated. The client is
     /// told that the outcome is unknown, and the session stream stays open.
@@ -119,7 +120,8 @@ pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> 
     let is_resent_write = R::METHOD.kind == Kind::Write && ctx.frame.is_some_and(|frame| frame.is_repeated);
     match authorize(ctx, &R::METHOD, &target) {
         Ok(()) => request.admit(ctx, target).await,
-        // The previous leader may have known of a higher feature level already, and applied the write.
+        // This host's feature level does not allow the resent write yet. But the previous leader may already have known
+        // of a higher level and applied the write, so the outcome is unknown.
         Err(fault) if is_resent_write && fault.reason == ErrorReason::NotYetAvailable => Ok(Admitted::OutcomeUnknown),
         Err(fault) => Err(fault),
     }

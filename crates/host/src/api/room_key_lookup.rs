@@ -1,4 +1,4 @@
-//! Implements `RoomKeyLookupService`, through which gateways learn what room keys allow.
+//! Implements `RoomKeyLookupService`, through which a gateway looks up the permissions that a room key grants.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -53,7 +53,8 @@ fn only_shard(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -> Result<S
 
 fn read_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
     let (tables, group) = (shard.snapshot_tables(), shard.group_id());
-    // Read each room once, because its names are stored with up to half a mebibyte of metadata.
+    // Cache each room's project and name. Reading them is costly, because their record also holds up to half a mebibyte
+    // of metadata.
     let mut names_of_rooms = BTreeMap::new();
     let mut grants = Vec::with_capacity(wanted.len());
     for &(room, number) in wanted {

@@ -1,4 +1,5 @@
-//! Handlers of `RoomKeyService`. The text of a key exists only in the response; the room stores the key's number.
+//! Handlers of `RoomKeyService`. The secret text of a room key appears only in the response that issues the key. The
+//! room does not store the text, and identifies the key by a number.
 
 use std::ops::RangeInclusive;
 

@@ -46,7 +46,7 @@ where
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
     fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // `LoadShed` is always ready, and the inner service never fails.
+        // The result can be ignored: `LoadShed` is always ready, and the inner service never fails.
         let _: Poll<Result<(), BoxError>> = self.inner.poll_ready(cx);
         Poll::Ready(Ok(()))
     }

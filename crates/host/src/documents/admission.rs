@@ -40,7 +40,8 @@ pub struct PushRequest {
     pub update: Bytes,
 }
 
-/// The result that the leader expects for an update, apart from the update's own clocks.
+/// The leader's estimate of whether an update will be applied. The estimate ignores the update's Yjs clocks, which are
+/// checked separately.
 #[derive(Debug, Clone, Copy)]
 pub enum Outlook {
     LikelyApplied,
@@ -57,8 +58,9 @@ impl Documents {
         Ok((push.into(), in_flight))
     }
 
-    /// Like [`Self::admit`], for an update in a commit. Never refuses the update for missing content. The state machine
-    /// does that, and only if the commit's conditions and earlier writes succeed.
+    /// Like [`Self::admit`], for an update in a commit. Does not refuse an update that depends on content that the
+    /// document lacks. The state machine checks for that later, once the commit's conditions and earlier writes have
+    /// succeeded.
     pub async fn admit_in_commit(
         &self,
         shard: &Shard,
@@ -110,7 +112,8 @@ impl Documents {
     }
 }
 
-/// Validates the encoding of an update, and refuses a copy of a deleted document.
+/// Validates the encoding of an update. Unless the request sets `create`, refuses an update that would recreate a
+/// deleted or renamed document from a client's old copy.
 async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fault> {
     let PushRequest { room, path, create, author, update } = request;
     let clocks = check(shard, &update).await?;

@@ -12,8 +12,8 @@
 //! While the state vector is unknown and updates are in flight, the leader proposes new updates without checking their
 //! clocks. Once no update is in flight, the leader reloads the state vector from storage.
 //!
-//! Invariant: a known state vector is never behind. Each of its clocks is at least what the stored clock will be after
-//! all accepted updates are applied.
+//! Invariant: while the leader knows the state vector, each of its clocks is at least as high as the stored clock will
+//! be after all accepted updates are applied.
 
 use std::collections::HashMap;
 
@@ -86,8 +86,8 @@ impl Admitted {
         self.decide(update, bytes, stored)
     }
 
-    /// Like [`Self::check_update`], for an update that may well be refused for other reasons. Checks only the size, and
-    /// discards the state vector, which would be wrong if the update were either included or left out.
+    /// Like [`Self::check_update`], for an update that may well be refused for other reasons. Checks only the size.
+    /// Discards the cached state vector, because the leader cannot tell whether that vector should include the update.
     pub fn check_doubtful_update<S: Stored>(
         &mut self,
         update: &UpdateClocks,

@@ -36,7 +36,8 @@ use sources::{Source, Sources};
 pub struct Awareness {
     time: Arc<ShardTime>,
     shown: Mutex<Showing>,
-    /// Wakes the task that publishes removed and expired awareness, when there is work before the task's timer fires.
+    /// Wakes the task that tells subscribers about removed and expired awareness states. Used when such work is due
+    /// before the task's timer fires.
     due: Notify,
 }
 
@@ -117,7 +118,7 @@ impl Awareness {
         let (leaves, bytes) = (payload.is_empty(), payload.len());
         let event = Arc::new(published(now, source, &path, participant, session, payload));
         let mut showing = self.shown.lock();
-        // First publish the removals of awareness that are still unannounced, because they happened before this payload
+        // First publish the pending removals of awareness states, because those states were removed before this payload
         // was sent.
         showing.publish_removals(hub, now);
         if leaves {

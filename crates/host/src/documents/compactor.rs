@@ -12,8 +12,8 @@
 //! sweep.
 //!
 //! A shard compacts one document at a time, and a host compacts at most one document per core. Each document is
-//! compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, so readers only
-//! have more to download.
+//! compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged. The only cost is
+//! that its readers download more data.
 
 mod compaction;
 mod sweep;

@@ -1,8 +1,9 @@
 //! Computes the updates that a client is missing when it opens a document.
 //!
 //! This replica's compacted state of the document, the later updates, and their clocks are all read from one snapshot
-//! of the store. No Yjs document is loaded. The client gets the part of the compacted state that its state vector
-//! lacks, and each missing update whole. A small document is handled directly, and a larger one on the worker pool.
+//! of the store. No Yjs document is loaded. The client gets the part of the compacted state that its state vector does
+//! not cover. It also gets each later update that it is missing, as a whole. The work runs in the calling task for a
+//! small document, and on the worker pool for a larger one.
 
 use std::sync::Arc;
 

@@ -16,8 +16,8 @@ use tokio::sync::Notify;
 /// an eighth of the update count at which a document is compacted.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
-/// Maximum number of documents whose new updates are counted, and of documents that wait for the compactor. At the
-/// first limit, all counts are reset. At the second limit, no further document is added.
+/// Limit on two collections of documents: those whose new updates are being counted, and those that wait for the
+/// compactor. When the first is full, all counts are reset. When the second is full, no further document is added.
 const MAX_MARKED: usize = 16_384;
 
 pub type DocumentKey = (RoomUid, DocumentNumber);
@@ -92,14 +92,14 @@ impl Marks {
         }
     }
 
-    /// Asks the compactor to scan all documents for leftover data. Called after the replica's whole state was replaced.
-    /// The new state may make any locally compacted document obsolete.
+    /// Asks the compactor to scan for leftover data of deleted documents. Called after a snapshot has replaced the
+    /// replica's state. A document that this replica has compacted may no longer exist in the new state.
     pub fn request_scan_for_leftover_data(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();
     }
 
-    /// Waits until there is work, then removes and returns it.
+    /// Waits until there is work for the document compactor, then takes and returns all of it.
     pub async fn work(&self) -> Work {
         loop {
             let work = self.marked.lock().take();

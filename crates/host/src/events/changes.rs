@@ -4,8 +4,9 @@
 //! subscribers are encoded. Each change is encoded once, even if several kinds of subscription receive it. Each
 //! subscriber is woken once per batch of changes.
 //!
-//! A change in a room without subscribers costs two lookups. Any other change costs one encoding, one copy of the
-//! payload, and one pointer for each event channel that carries the change.
+//! A change in a room without subscribers costs only two lookups, to find that no event channel has a subscriber. Any
+//! other change costs one encoding, one copy of the payload, and one pointer for each event channel that carries the
+//! change.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -24,7 +24,8 @@ impl<'a> CommitLookup<'a> {
         CommitLookup { tables, group: shard.group_id(), room, last_read: None }
     }
 
-    /// Returns the last revision of the commit that took `revision`. Returns 0 unless that commit took several revisions.
+    /// If `revision` belongs to a commit that spans several revisions, returns that commit's last revision. Otherwise
+    /// returns 0.
     pub fn commit_revision(&mut self, revision: Revision) -> Result<Revision, Fault> {
         let next = match self.last_read {
             Some((from, next)) if from <= revision && next.is_none_or(|next| revision <= next.last) => next,

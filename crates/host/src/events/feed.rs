@@ -11,8 +11,8 @@
 //! event is larger, or to include all events of a commit.
 //! Slow work, such as reading a large document, runs in a background task that wakes the stream when it is done.
 //!
-//! A live event is encoded once for all subscribers. Each subscriber adds one pointer and one copy into its outgoing
-//! frame. Catching up costs one storage read and one encoding per event.
+//! A live event is encoded once for all subscribers. For each subscriber, the event then costs one shared pointer, and
+//! one copy of its bytes into the outgoing frame. Catching up costs one storage read and one encoding per event.
 //!
 //! ```text
 //! CatchingUp -- storage has no more --> Live -- unread events evicted --> CatchingUp (no second `Live`)

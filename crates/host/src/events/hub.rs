@@ -18,8 +18,8 @@
 //! - one wake-up per idle listener;
 //! - one comparison per listener for each evicted event that is not in storage, to count the event as lost.
 //!
-//! In the channel of state changes, [`pacer`] may delay the wake-up. The events are readable at once nevertheless, so a
-//! session that must send them before a reply does not wait.
+//! For changes of the key-value state, [`pacer`] may delay the wake-up of listeners. The events themselves are readable
+//! at once, so a session that must send them before a reply does not wait.
 
 mod pacer;
 mod wake;
@@ -117,8 +117,8 @@ pub enum Listener {
 }
 
 impl PublishedEvent {
-    /// Returns the revision up to which a listener has all events once it has taken this one. A listener takes the
-    /// events of a commit together.
+    /// Returns the revision up to which a listener has all events after receiving this event. For an event of a commit,
+    /// that is the commit's last revision, because a listener receives all events of a commit together.
     pub fn cursor(&self) -> Revision {
         self.revision.max(self.commit_revision)
     }
@@ -296,7 +296,7 @@ pub enum Taken {
     Ended,
 }
 
-/// A listener's handle to a channel. Dropping it leaves the channel.
+/// A listener's handle to a channel. Dropping the handle removes the listener from the channel.
 #[derive(Debug)]
 pub struct ListenerHandle {
     room: RoomUid,

@@ -18,7 +18,7 @@ use crate::workers::Blocking;
 const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
 /// Minimum pause after a scrub step, as a multiple of the step's duration. Steps take longer on a busy host, so a busy
-/// host is scrubbed more slowly. With only the limit of 4 MiB per second, the scrub used 6% of a core.
+/// host is scrubbed more slowly. Without this factor, limited only to 4 MiB per second, the scrub used 6% of a core.
 const PAUSE_FACTOR: u32 = 99;
 /// Pause between two full scrubs of the store.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);

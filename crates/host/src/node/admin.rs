@@ -104,7 +104,8 @@ impl Admin {
 }
 
 fn replica_status(group: &Group) -> wire::ShardStatus {
-    // Ask before and after reading the voters, so that a change that begins or ends in between counts as unfinished.
+    // Check that the membership is committed both before and after reading the voters. A membership change that begins
+    // or ends between the two checks then counts as unfinished.
     let (was_committed, status) = (group.is_membership_committed(), group.status());
     wire::ShardStatus {
         changing_members: !was_committed || !group.is_membership_committed(),

@@ -28,7 +28,8 @@ impl Source for Admin {
     fn read(&self, figures: &mut Figures) {
         add_host_status_metrics(figures, &self.status());
         let table = self.serving.table.borrow().clone();
-        // Without a table, the metrics are left out. Zeros would look like a cluster without hosts and a counter reset.
+        // Leave out the cluster metrics until the host has a cluster table. Reporting zeros would suggest that the
+        // cluster has no hosts and that its counters were reset.
         if let Some(table) = table {
             cluster::add_cluster_metrics(figures, table.present_nodes(), &table.moves);
         }
@@ -45,7 +46,8 @@ fn add_host_status_metrics(figures: &mut Figures, status: &GetHostStatusResponse
     figures.set(&REPLICAS, status.shards.len() as u64);
     figures.set(&LEADERSHIPS, status.shards.iter().filter(|replica| replica.leading).count() as u64);
     figures.set(&STORE_NUMBER, status.store.into());
-    // A later store is numbered by its creation time, so the number does not tell how many stores came before.
+    // Report only whether a store was ever replaced (0 or 1). The first store has number 1, but a replacement is
+    // numbered by its creation time, so the number does not count the replacements.
     figures.set(&STORES_CONDEMNED, (status.store > 1).into());
     figures.set(&REBUILDS, status.rebuilds);
     for replica in &status.shards {

@@ -49,7 +49,7 @@ pub struct ReplicaManager {
 }
 
 impl ReplicaManager {
-    /// Opens every replica that this node has recorded.
+    /// Opens every replica that this node's store lists as hosted here, except those that were erased.
     pub async fn open_recorded_replicas(&self) -> Result<(), EngineError> {
         for (shard, replica) in registry::hosted(&*self.engine)? {
             if !retired::was_erased(&*self.engine, shard.group(), replica)? {
@@ -118,8 +118,9 @@ impl ReplicaManager {
         held
     }
 
-    /// Stops a replica that has left its group, and erases it. If the table knows a newer store of this node, the host
-    /// runs on an old copy of its folder. The host then exits with an error, and erases nothing.
+    /// Stops a replica that has left its group, and erases it. Erases nothing if the cluster table lists a newer store
+    /// for this node, because the host is then running on an outdated copy of its data folder. Such a host exits with
+    /// an error when it tries to register.
     async fn retire(&self, table: &ClusterTable, id: ShardId, replica: ReplicaId) -> Result<(), OpenReplicaError> {
         self.serving.unopened.write().remove(&id);
         let open = self.serving.shards.write().remove(&id);

@@ -42,8 +42,9 @@ struct Open {
     taking: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Marks a stream as a consumer's current stream. The registration alone does not block a newer stream of the consumer.
-/// Only the guard from [`ConsumerStreamRegistration::alone`] blocks the newer stream.
+/// Marks a stream as a consumer's current stream. Holding the registration does not block a newer stream of the
+/// consumer. The newer stream waits only while this stream holds the lock that [`ConsumerStreamRegistration::alone`]
+/// returns.
 #[derive(Debug)]
 pub struct ConsumerStreamRegistration {
     consumers: Arc<Consumers>,

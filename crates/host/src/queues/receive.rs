@@ -139,8 +139,8 @@ async fn empty(
     response(leased, leading.time.stamp())
 }
 
-/// Checks whether items remain after this waiter leased some. If items remain, dropping `place` will wake the next
-/// waiter. If not, dropping `place` wakes no waiter.
+/// Checks whether items remain after this waiter leased some. `place` is this waiter's entry in the wait list. Dropping
+/// `place` will wake the next waiter only if items remain.
 ///
 /// A needless wake-up could break the first-come-first-served order. A woken waiter is out of the wait list until its
 /// task runs, and a later waiter could take newly sent items in that interval.

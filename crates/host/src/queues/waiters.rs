@@ -208,9 +208,8 @@ pub struct WaitListEntry<'a> {
     queue: QueueName,
     ticket: u64,
     woken: oneshot::Receiver<()>,
-    /// True if the wait list was empty when this waiter joined. If the list was not empty, this waiter need not check
-    /// the queue until it is woken. If items are ready, an earlier waiter is already about to check the queue and will
-    /// find them.
+    /// True if the wait list was empty when this waiter joined. Otherwise this waiter need not check the queue until it
+    /// is woken, because an earlier waiter will find any items that are ready.
     pub is_alone: bool,
     /// True if dropping this entry must wake the next waiter. Set if ready items remain. Also set while this waiter has
     /// not checked the queue since it joined or was last woken.

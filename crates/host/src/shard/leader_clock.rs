@@ -73,8 +73,8 @@ impl LeaderClock {
     }
 }
 
-/// Returns the median of the voters' clocks. With an even number of clocks, takes the earlier of the two middle values,
-/// so that the result is ahead only if a majority of the clocks is ahead.
+/// Returns the median of the voters' clocks. With an even number of clocks, takes the earlier of the two middle values.
+/// The result is therefore ahead of the true time only if a majority of the clocks is ahead.
 ///
 /// Ignores a clock that is far behind `applied`, the timestamp of the last applied entry. With two hosts, a clock that
 /// is hours behind would otherwise decide the result. If all clocks are far behind, none is ignored.

@@ -37,7 +37,7 @@ pub struct SharedShardState {
     pub leading: RwLock<Option<Arc<LeaderState>>>,
     /// The shard's earliest stored deadline, for example the end of a lease.
     pub next_due: watch::Sender<Option<Timestamp>>,
-    /// Pending work for the document compactor.
+    /// The documents that the compactor has yet to check.
     pub marks: Marks,
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,

@@ -6,9 +6,10 @@
 //! - A renewal with an earlier timestamp may still be on its way through the log.
 //! - The next leader's clock may be behind, which would bring the entry back.
 //!
-//! A read may find an entry that has expired by the leader's clock but not yet by the applied clock. The leader first
-//! commits a log entry with its current time ([`commit_log_entry_with_current_time`]), and then reads again. Once one reader has seen
-//! an entry as expired, all later reads and write conditions also see the entry as expired.
+//! A read may find a state entry that has expired by the leader's clock, but not yet by the time stamp of the last
+//! applied log entry. The leader then commits a log entry with its current time
+//! ([`commit_log_entry_with_current_time`]), and reads again. Once one reader has seen a state entry as expired, all
+//! later reads and write conditions also see it as expired.
 
 use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;

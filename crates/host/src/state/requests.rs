@@ -73,7 +73,8 @@ pub async fn condition(
 }
 
 /// Validates and authorizes the condition that nothing under a prefix has changed. Returns the prefix and the revision
-/// after which the state machine must look for changes. Errors name the prefix as `field`.
+/// after which the state machine must look for changes. `field` is the name of the request field that errors about the
+/// prefix report.
 pub async fn unchanged_prefix(
     at: RoomOnLeader<'_>,
     claims: &Claims,

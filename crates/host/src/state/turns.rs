@@ -53,8 +53,8 @@ impl Turns {
         let _ = timeout(MAX_WAIT, line.wait_for_current_turn_then_start_next()).await;
     }
 
-    /// Ends the current client's turn at a key, because the key's entry has changed. Either this client has made its
-    /// write, or another write has made this client's read outdated.
+    /// Ends the current client's turn to read and update a key, because the key's entry has changed. Either this client
+    /// has made its write, or another write has made this client's read outdated.
     pub fn end_turn_after_entry_change(&self, room: RoomUid, key: &EntryKey) {
         let keys = self.0.lock();
         if !keys.lines.is_empty()

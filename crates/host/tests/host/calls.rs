@@ -213,7 +213,7 @@ impl Stream {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
 
-    /// Sends a frame that contains only an acknowledgement.
+    /// Sends a frame without a request, which only acknowledges the replies up to sequence number `acknowledged`.
     pub fn acknowledge(&self, acknowledged: u64) {
         let _ = self.frames.try_send(v1::ClientFrame { acknowledged, ..Default::default() });
     }

@@ -193,7 +193,8 @@ impl Cluster {
         self.seeds[host].engine.crash();
     }
 
-    /// Kills a host and discards its store. The host restarts with an empty store that has the next store number.
+    /// Kills a host and discards its store. At its next start, the host gets an empty store, whose store number is one
+    /// higher.
     pub async fn lose_store(&mut self, host: usize) {
         self.kill(host).await;
         let seed = &mut self.seeds[host];

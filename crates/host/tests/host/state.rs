@@ -27,7 +27,7 @@ use crate::cluster::{Cluster, ClusterConfig, ONE_HOST, eventually};
 
 const LAB: &str = "rooms/lab";
 
-/// Starts one host that serves state and has the room [`LAB`].
+/// Starts one host, waits until it reaches the latest feature level, and creates the room [`LAB`].
 pub async fn with_lab() -> (Cluster, Caller) {
     with_lab_on(ONE_HOST).await
 }

@@ -25,7 +25,8 @@ pub(super) fn from_tool(response: &Response<Bytes>) -> Result<Value> {
     } else {
         from_management(response)?
     };
-    // Only the text holds both answers and errors.
+    // Read the text content, which holds the JSON of both successful answers and tool errors. A tool error has no
+    // `structuredContent`.
     let text = reply.pointer("/result/content/0/text").and_then(Value::as_str);
     match text.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
         Some(answer) if answer["ok"] == true => Ok(answer),

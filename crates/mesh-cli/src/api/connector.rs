@@ -13,7 +13,8 @@ use rustls::{ClientConfig, RootCertStore};
 
 const CA_VARIABLE: &str = "CONCLAVE_TLS_CA";
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
-/// Silence after which TCP checks the connection. Ends a long wait whose network is gone, as after a laptop slept.
+/// Idle time after which TCP sends keepalive probes. The probes end a long-running call that has lost its network, for
+/// example after a laptop slept.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 
 pub(super) type Connector = HttpsConnector<HttpConnector>;

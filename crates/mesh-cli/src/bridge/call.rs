@@ -21,18 +21,21 @@ use super::request::{Request, is_response};
 use super::stdio::Output;
 use crate::api::Api;
 
-/// Longest outage that a tool call outlasts.
+/// Longest gateway outage during which the bridge keeps retrying a tool call.
 const MAX_OUTAGE: Duration = Duration::from_secs(45);
-/// Time for which other requests are repeated. They belong to the editor's start, for which editors allow little time.
+/// Time for which the bridge retries a request that is not a tool call. An editor sends such requests while it starts,
+/// and waits only briefly for their answers.
 const MAX_OUTAGE_AT_START: Duration = Duration::from_secs(3);
-/// Time that the gateway gets to answer after a call's time is over. `setup` leaves ten seconds between `hold` and the
-/// editor's limit.
+/// Extra time that the gateway gets to answer after a call's time limit (`--hold`) has passed. This must stay below ten
+/// seconds, because `setup` sets `--hold` ten seconds below the editor's own timeout.
 const GRACE: Duration = Duration::from_secs(7);
-/// Silence after which a connection counts as lost. A gateway sends a comment every 15 seconds.
+/// Time without any data after which a connection counts as lost. A gateway sends a keep-alive (a server-sent events
+/// comment) every 15 seconds.
 const MAX_SILENCE: Duration = Duration::from_secs(25);
-/// Time for which a gateway must have served an attempt for the next failure to count as a new outage.
+/// A gateway counts as recovered once it has kept responding to one attempt for this long. The next failure then starts
+/// a new outage.
 const RECOVERED_AFTER: Duration = Duration::from_secs(14);
-/// The pause between attempts doubles from the first value up to the second.
+/// The pause between attempts starts at `FIRST_PAUSE` and doubles up to `MAX_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 /// Longest answer that is accepted. A gateway's answers are far shorter.
@@ -67,7 +70,7 @@ impl<'a> Call<'a> {
                 response
             }
             Err(failure) => {
-                // Editors keep standard error as the server's log.
+                // Write the failure to standard error, which editors save as the log of this MCP server.
                 let _ = writeln!(std::io::stderr(), "{}", failure.message());
                 failure.response_to(self.request)
             }
@@ -77,7 +80,8 @@ impl<'a> Call<'a> {
         if self.request.method() == "initialize" {
             let version = response["result"]["protocolVersion"].as_str().map(str::to_owned);
             self.gateway.negotiated_version.replace(version);
-            // Allows the notification of `announce_tools`.
+            // Declare the capability `listChanged`, so that `announce_tools` may later notify the editor that the list
+            // of tools has changed.
             if let Some(Value::Object(tools)) = response.pointer_mut("/result/capabilities/tools") {
                 tools.insert("listChanged".to_owned(), true.into());
             }
@@ -86,7 +90,8 @@ impl<'a> Call<'a> {
     }
 
     async fn repeat_until_answered(&mut self) -> Result<Value, Failure> {
-        // The keychain has its own time limit, which lets the user answer a dialog while the editor starts.
+        // Set no deadline for finding the key. Reading the keychain has its own time limit, which is long enough for
+        // the user to answer a password dialog while the editor starts.
         let api = self.gateway.find_api().await.map_err(|error| Failure::no_key(&error))?;
         let hold = self.gateway.hold;
         let end = if self.request.is_tool_call() {
@@ -117,14 +122,15 @@ impl<'a> Call<'a> {
             self.attempt_start = Instant::now();
             self.progress.offset_seconds = self.start.elapsed().as_secs();
             if let Some(remaining) = self.remaining_wait() {
-                // The shorter wait is a new call, which must not get the stored answer of the interrupted wait.
+                // Retry with the remaining wait time and a new call id. With the old id, the gateway could return the
+                // stored answer of the interrupted wait.
                 request = self.request.with_wait_time(remaining);
                 call_id = self.gateway.new_call_id();
             }
         }
     }
 
-    /// Returns the time that is left of a wait, or `None` for any other request.
+    /// Returns the time until this `wait` tool call times out, or `None` for any other request.
     fn remaining_wait(&self) -> Option<Duration> {
         self.request.is_wait().then(|| self.request.wait_time(self.gateway.hold).saturating_sub(self.start.elapsed()))
     }
@@ -139,7 +145,8 @@ impl<'a> Call<'a> {
             return self.follow_events(response.into_body()).await;
         }
         let body: Value = serde_json::from_slice(&read_body(response.into_body()).await?).unwrap_or_default();
-        // With these statuses the gateway reports protocol errors, from which the editor chooses a version.
+        // The gateway sends MCP protocol errors with the statuses 400 and 404. Pass these errors on, because the editor
+        // uses them to choose a protocol version.
         let may_be_response = matches!(status, StatusCode::OK | StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND);
         if may_be_response && is_response(&body) { Ok(body) } else { Err(Failure::from_status(status, &body)) }
     }
@@ -166,7 +173,8 @@ impl<'a> Call<'a> {
 
 /// Tells an editor that knows only the stand-in tool to list the tools again. Call this when the gateway has answered.
 pub(super) async fn announce_tools(gateway: &Gateway, output: &Output) {
-    // The stateless version allows no notification outside of a request.
+    // Notify only an editor that made a handshake. The MCP version without a handshake allows no notification outside
+    // of a request.
     let had_handshake = gateway.negotiated_version.borrow().is_some();
     if gateway.has_stand_in_tools.take() && had_handshake {
         output.send(&json!({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"})).await;
@@ -200,13 +208,16 @@ fn check_answer_size(bytes: usize) -> Result<(), Failure> {
     Err(Failure::new("unexpected_answer", message))
 }
 
-/// Returns true for the tool error `unavailable`, and for an empty wait that a stopping gateway has ended early.
+/// True if the bridge should repeat the call. That is the case after the tool error `unavailable`, and after a `wait`
+/// that a stopping gateway ended early without messages.
 fn asks_for_repetition(response: &Value, remaining_wait: Option<Duration>) -> bool {
-    // A tool error has no `structuredContent`, but every answer is there as text.
+    // Parse the answer from the result's text, which is always present. `structuredContent` is missing if the tool
+    // failed.
     let text = response["result"]["content"][0]["text"].as_str().unwrap_or_default();
     let answer: Value = serde_json::from_str(text).unwrap_or_default();
     let is_empty_wait = answer["timed_out"] == true && answer["messages"] == json!([]) && answer["superseded"] != true;
-    // A repeated wait is rounded down to whole seconds, so it regularly ends up to a second early.
+    // When the bridge repeats a `wait` call, it rounds the remaining time down to whole seconds. A normal timeout can
+    // thus come up to a second too soon, which must not count as early.
     let is_early = remaining_wait.is_some_and(|remaining| remaining > Duration::from_secs(2));
     answer["error"] == "unavailable" || (is_empty_wait && is_early)
 }
@@ -220,7 +231,9 @@ struct Progress {
 }
 
 impl Progress {
-    /// Returns the notification for the editor, or `None` if the message is not progress or its value would not rise.
+    /// Adds `offset_seconds` to a progress notification from the gateway, and returns the notification to send to the
+    /// editor. Returns `None` if the message is no progress notification, or if its progress is not higher than the
+    /// last value sent.
     fn continued(&mut self, mut message: Value) -> Option<Value> {
         if message["method"] != "notifications/progress" {
             return None;

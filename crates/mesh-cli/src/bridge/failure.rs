@@ -1,7 +1,8 @@
-//! Turns a failure to use the gateway into an answer that the model and its user can read.
+//! Turns a failed request to the gateway into an answer that the AI model and its user can read.
 //!
-//! An editor hides a server whose handshake fails, and the reason ends up in a log file. So the bridge completes the
-//! handshake itself and offers one stand-in tool, whose description and result state the reason.
+//! If the handshake with an MCP server fails, an editor hides that server and only writes the reason to a log file. So
+//! the bridge completes the handshake even without the gateway. It then offers one stand-in tool, whose description and
+//! result state why the gateway cannot be used.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -10,13 +11,13 @@ use super::request::{HANDSHAKE_VERSIONS, INTERNAL_ERROR, Request, STATELESS_VERS
 use crate::command;
 use crate::login::remedy_for_refused_key;
 
-/// Number of characters of a foreign error text that are passed on.
+/// Maximum number of characters that the bridge passes on from the error text of an HTTP response.
 const MAX_REASON_CHARS: usize = 500;
 
 /// Reason why a request got no answer from the gateway.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
-    /// Value of `error` in a tool error.
+    /// Error code, reported in the field `error` of a failed MCP tool call.
     code: &'static str,
     /// Reason and remedy.
     message: String,
@@ -27,7 +28,7 @@ impl Failure {
         Failure { code, message }
     }
 
-    /// Describes a failure that may pass, such as a lost connection.
+    /// Describes a failure that may be temporary, such as a lost connection.
     pub(super) fn unavailable(reason: &str) -> Failure {
         let message = format!(
             "The Conclave gateway is unavailable: {reason}. The call may or may not have taken effect. Try again; if \

@@ -1,4 +1,4 @@
-//! Sends single HTTP requests to `/mcp` in the name of one window.
+//! Sends individual HTTP requests to the gateway's `/mcp` endpoint, on behalf of one running editor (a window).
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -20,31 +20,35 @@ use crate::headers::{client_name, host_name};
 use crate::login;
 use crate::slot::Slot;
 
-/// Longest request that a gateway accepts. The gateway may close the connection on a longer request, which would look
-/// like an outage, so the bridge checks the limit itself.
+/// Maximum size of a request that a gateway accepts. The gateway may close the connection on a larger request, which
+/// would look like an outage. This MCP bridge therefore checks the limit before it sends a request.
 const MAX_REQUEST_BYTES: usize = 1 << 20;
 /// Time limit for a ping or a cancellation.
 const NOTIFY_WITHIN: Duration = Duration::from_secs(10);
-/// Number of attempts to free the window, and the pause between two attempts.
+/// Number of attempts to tell the gateway that this editor no longer acts as the agent, and the pause between two
+/// attempts.
 const FREE_ATTEMPTS: usize = 3;
 const FREE_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct Gateway {
     pub(super) hold: Duration,
-    /// The version that `initialize` agreed on. Stays empty for an editor of the stateless version.
+    /// The MCP version that `initialize` agreed on. Stays `None` if the editor uses the stateless MCP version, which
+    /// has no `initialize`.
     pub(super) negotiated_version: RefCell<Option<String>>,
-    /// True while the editor knows only the stand-in tool of [`Failure::response_to`].
+    /// True while the editor's tool list has only the placeholder tool that [`Failure::response_to`] offers when the
+    /// gateway does not answer.
     pub(super) has_stand_in_tools: Cell<bool>,
     slot: Slot,
     address: Option<String>,
-    /// Random name of this window.
+    /// Random name that identifies this editor window to the gateway.
     window: String,
     host: String,
     editor: RefCell<String>,
     /// Number of call ids handed out.
     calls: Cell<u64>,
-    /// Client with the key. Empty until the first request, and after the gateway has refused the key, so that a new
-    /// login takes effect without a restart of the editor.
+    /// API client that holds the user's key. `None` until the first request, and reset to `None` when the gateway
+    /// refuses the key. The next request then reads the key again, so a new login takes effect without a restart of the
+    /// editor.
     api: RefCell<Option<Api>>,
     /// Held while the key is read, so that concurrent calls do not each open a keychain dialog.
     reading_key: Mutex<()>,
@@ -80,7 +84,8 @@ impl Gateway {
         format!("{}-{}", self.window, self.calls.get())
     }
 
-    /// Returns the client with the key, and reads the key first if necessary.
+    /// Returns an API client that authenticates with the user's key. Reads the key first, unless the client is already
+    /// cached.
     pub(super) async fn find_api(&self) -> Result<Api> {
         let _reading = self.reading_key.lock().await;
         if let Some(api) = self.known_api() {
@@ -89,7 +94,7 @@ impl Gateway {
         let (tx, rx) = oneshot::channel();
         let address = self.address.clone();
         let slot = self.slot.clone();
-        // The keychain blocks for as long as it shows a dialog.
+        // Read the keychain on a separate thread, because the read blocks for as long as the keychain shows a dialog.
         start_thread("keychain", move || drop(tx.send(login::find(address.as_deref(), Some(&slot)))))?;
         let api = Api::new(&rx.await.context("reading the keychain failed")??)?;
         self.api.replace(Some(api.clone()));
@@ -120,7 +125,8 @@ impl Gateway {
         Ok(response)
     }
 
-    /// Tells the gateway that a request is cancelled. In the stateless version, closing the response has said so.
+    /// Tells the gateway that a request is cancelled. Sends nothing in the stateless version of MCP, where closing the
+    /// response already cancels the request.
     pub(super) async fn cancel(&self, request: &Request) {
         if request.own_version().is_none() {
             let params = json!({"requestId": request.id()});
@@ -128,12 +134,14 @@ impl Gateway {
         }
     }
 
-    /// Renews the window's lease and claims. Returns true if the gateway accepted the ping.
+    /// Pings the gateway, which renews this editor window's lease and the agent's claims on tasks. Returns true if the
+    /// gateway accepted the ping.
     pub(super) async fn ping(&self) -> bool {
         self.notify(&json!({"jsonrpc": "2.0", "id": self.new_call_id(), "method": "ping"})).await
     }
 
-    /// Frees the agent for other windows, if this window is the live one.
+    /// Gives up this editor window's lease on the agent, if it holds the lease, so that another window can act as the
+    /// agent.
     pub(super) async fn free_window(&self) {
         let Some(api) = self.known_api() else { return };
         for _ in 0..FREE_ATTEMPTS {
@@ -144,7 +152,8 @@ impl Gateway {
         }
     }
 
-    /// Sends a message of the bridge itself once. Never opens the keychain. Returns true on success.
+    /// Sends a message that comes from this bridge instead of the editor, such as a ping. Does not retry, and does not
+    /// read the key from the keychain. Returns true on success.
     async fn notify(&self, message: &Value) -> bool {
         let Some(api) = self.known_api() else { return false };
         let version = self.negotiated_version.borrow().clone();
@@ -152,7 +161,8 @@ impl Gateway {
         let exchange = async {
             let response = self.send(&api, Method::POST, headers, message.to_string()).await.ok()?;
             let status = response.status();
-            // Read to the end, because closing the response early could cancel the work.
+            // Read the response to its end, because closing it early could cancel the gateway's handling of the
+            // message.
             super::call::read_body(response.into_body()).await.ok()?;
             Some(status.is_success())
         };

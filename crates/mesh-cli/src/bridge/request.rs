@@ -23,7 +23,8 @@ pub(super) enum Incoming {
     Cancellation {
         id: Value,
     },
-    /// Any other notification, or a response. The gateway keeps no session and asks nothing, so it needs neither.
+    /// Any other notification, or a response. The gateway needs neither, because it keeps no session state and sends no
+    /// requests.
     Ignored,
     /// Not a JSON-RPC message. The id is null if the message has no usable id.
     Invalid {
@@ -76,7 +77,8 @@ impl Request {
         self.is_tool_call() && self.params()["name"] == "meshcode_wait"
     }
 
-    /// Returns the version that the request names itself. Requests of the handshake versions name none.
+    /// Returns the MCP version in the request's `_meta`. Returns `None` for the MCP versions that negotiate the version
+    /// once, in the `initialize` handshake.
     pub(super) fn own_version(&self) -> Option<&str> {
         self.params()["_meta"]["io.modelcontextprotocol/protocolVersion"].as_str()
     }
@@ -86,7 +88,8 @@ impl Request {
         in_meta["name"].as_str().or(self.params()["clientInfo"]["name"].as_str())
     }
 
-    /// Returns the headers that MCP requires for this request. `negotiated` is the result of `initialize`, if any.
+    /// Returns the headers that MCP requires for this request. `negotiated` is the protocol version that `initialize`
+    /// agreed on, if any.
     pub(super) fn mcp_headers(&self, negotiated: Option<&str>) -> Vec<(&'static str, String)> {
         let Some(version) = self.own_version() else {
             let version = negotiated.filter(|_| self.method() != "initialize");
@@ -102,12 +105,13 @@ impl Request {
         headers.into_iter().filter_map(|(header, value)| Some((header, header_text(value?)))).collect()
     }
 
-    /// Returns how long a wait with these arguments lasts if no message arrives.
+    /// Returns how long this `wait` tool call blocks if no message arrives: its `seconds` argument, but at most `hold`.
     pub(super) fn wait_time(&self, hold: Duration) -> Duration {
         self.params()["arguments"]["seconds"].as_u64().map_or(hold, |seconds| Duration::from_secs(seconds).min(hold))
     }
 
-    /// Returns this wait, limited to `time`. Malformed arguments stay as they are, so that the gateway refuses them.
+    /// Returns a copy of this `wait` request with its `seconds` argument set to `time`. Malformed arguments stay as
+    /// they are, so that the gateway refuses them.
     pub(super) fn with_wait_time(&self, time: Duration) -> Request {
         let mut message = self.0.clone();
         if let Some(params) = message.get_mut("params").and_then(Value::as_object_mut) {
@@ -119,7 +123,8 @@ impl Request {
         Request(message)
     }
 
-    /// Returns the response that carries `result`, which must be an object, in the form of the request's version.
+    /// Returns the response that carries `result`, which must be an object. The response has the format of the
+    /// request's MCP version.
     pub(super) fn result_response(&self, mut result: Value) -> Value {
         if self.own_version().is_some() {
             result["resultType"] = "complete".into();

@@ -1,7 +1,7 @@
 //! Reads and writes the editor's messages, one on each line.
 //!
-//! Both directions block, so each has a plain thread. A blocked thread of the runtime would keep the process from
-//! exiting after a signal.
+//! Reading and writing both block, so each runs on its own OS thread outside the tokio runtime. A blocked thread of the
+//! runtime would keep the process from exiting after a signal.
 
 use std::io::{self, BufRead, Read, Write};
 

@@ -22,12 +22,14 @@ pub(super) struct OldEntry {
     pub name: String,
     pub file: PathBuf,
     editor: &'static Editor,
-    /// The folder whose configuration has the entry, or `None` if the file is for the whole machine.
+    /// The folder whose editor configuration contains this entry, or `None` if the configuration file applies to the
+    /// whole machine.
     folder: Option<PathBuf>,
     content: Value,
 }
 
-/// Searches the files for the whole machine, the workspaces, the current folder and the folders in `~/meshcode`.
+/// Finds entries of the withdrawn `meshcode` package in editors' configuration files. Searches the machine-wide files,
+/// and the files in each workspace, in the current folder and in each folder under `~/meshcode`.
 pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
     let old_workspaces = fs::read_dir(machine.home.join(PACKAGE)).into_iter().flatten().flatten();
     let recorded = journal.workspaces.iter().map(|record| record.folder.clone());
@@ -35,7 +37,7 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
     let mut found: Vec<OldEntry> = Vec::new();
     for folder in folders.filter_map(|folder| files::resolve(&folder).ok()) {
         for editor in &EDITORS {
-            // The checks of the workspaces report the files that do not parse.
+            // Skip a file that does not parse. The doctor's workspace checks report such files.
             let Ok(Value::Object(entries)) = entry::read_all(machine, editor, &folder) else { continue };
             let file = editor.file(machine, &folder);
             for (name, content) in entries {
@@ -52,14 +54,15 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
 fn is_old(name: &str, entry: &Value) -> bool {
     let arguments = entry["args"].as_array().into_iter().flatten();
     let words: Vec<&str> = arguments.chain([&entry["command"]]).filter_map(Value::as_str).collect();
-    // A server of another maker can have a folder of this name as an argument, so only the command may be a path.
+    // Match the file name of a path only in the command, not in the arguments. An unrelated MCP server may have an
+    // argument that is the path of a folder named `meshcode`.
     let program = entry["command"].as_str().and_then(|command| Path::new(command).file_name()?.to_str());
     let is_bridge = words.contains(&"serve") && words.contains(&"--hold");
     !is_bridge && words.into_iter().chain(program).chain([name]).any(|word| word.starts_with(PACKAGE))
 }
 
 impl OldEntry {
-    /// Offers to replace the entry with one for the same agent in Conclave.
+    /// Offers to replace this old entry in the editor's configuration with a Conclave entry for the same agent.
     pub(super) async fn replace(
         &self,
         machine: &Machine,
@@ -84,7 +87,8 @@ impl OldEntry {
         Ok(format!("replaced with an entry for {}", request.slot))
     }
 
-    /// Returns the agent that the entry names, or else the agent of the workspace that has the entry.
+    /// Returns the agent that this MCP server entry names. If the entry does not name exactly one agent, returns the
+    /// agent of the workspace that contains the entry.
     fn slot(&self, meshworks: &Meshworks) -> Option<Slot> {
         let slots =
             meshworks.iter().flat_map(|(mesh, agents)| agents.iter().flat_map(move |agent| Slot::new(mesh, agent)));
@@ -95,8 +99,9 @@ impl OldEntry {
         }
     }
 
-    /// Returns true if meshwork and agent appear in the entry's name, folder, arguments or variables. The package's
-    /// format is not documented, so no particular variable is expected.
+    /// Returns true if the meshwork name and the agent name of `slot` both appear in the entry's name, folder,
+    /// arguments or environment variables. Any variable counts, because the `meshcode` package does not document its
+    /// entries.
     fn names(&self, slot: &Slot) -> bool {
         let joined = format!("{}-{}", slot.mesh, slot.agent);
         let variables = self.content["env"].as_object().into_iter().flat_map(|variables| variables.values());

@@ -1,4 +1,4 @@
-//! Turns a row of the table of editors into edits of that editor's files.
+//! Turns an editor's description in `EDITORS` into edits of that editor's configuration files.
 
 use std::path::Path;
 
@@ -74,12 +74,13 @@ pub(crate) fn read_all(machine: &Machine, editor: &Editor, folder: &Path) -> Res
     Ok(read().map_err(|error| files::unusable(&path, &error))?[editor.servers_key].clone())
 }
 
-/// Reads the entry that `setup` writes for the agent.
+/// Reads the agent's MCP server entry, which `setup` writes, from the editor's configuration file.
 pub(crate) fn read(machine: &Machine, editor: &Editor, folder: &Path, slot: &Slot) -> Result<Option<Value>> {
     Ok(read_all(machine, editor, folder)?.get(editor.entry_name(slot)).cloned())
 }
 
-/// Returns the seconds for which an entry lets a wait last, if the entry names them.
+/// Returns the `hold` setting of an editor's MCP server entry, if it has one: the maximum duration of a `wait` call, in
+/// seconds.
 pub(crate) fn hold_seconds(editor: &Editor, entry: &Value) -> Option<u64> {
     if let Some(url) = editor.http.as_ref().and_then(|http| entry[http.url_key].as_str()) {
         let mut pairs = form_urlencoded::parse(url.split_once('?')?.1.as_bytes());
@@ -94,7 +95,8 @@ pub(crate) fn shell_words(words: &[&str]) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-:".contains(character);
     let quote = |word: &&str| match *word {
         word if !word.is_empty() && word.chars().all(is_plain) => word.to_owned(),
-        // A Windows path contains no double quote, and both cmd and Git Bash understand this form.
+        // Both cmd and Git Bash understand double quotes. No escaping is needed, because a Windows path cannot contain
+        // a double quote.
         word if cfg!(windows) => format!("\"{word}\""),
         word => format!("'{}'", word.replace('\'', r"'\''")),
     };
@@ -113,7 +115,8 @@ fn stdio_entry(machine: &Machine, program: &Program, request: &Request) -> Resul
     if let Some(key) = editor.forwarded_variables_key {
         entry[key] = json!([KEY_VARIABLE]);
     }
-    // Editors start their servers with few environment variables, so the entry has to name the CA file.
+    // Editors pass few environment variables on to the MCP servers that they start. The server's configuration entry
+    // must therefore name the CA file.
     if let Some(file) = machine.tls_ca.as_ref().filter(|_| address.starts_with("https://")) {
         entry["env"] = json!({"CONCLAVE_TLS_CA": path_text(file)?});
     }

@@ -1,7 +1,8 @@
 //! Keeps secrets in the operating system's keychain.
 //!
-//! On Linux the keychain is the Secret Service on the session bus. If the environment names no bus, the library `zbus`
-//! looks at `/run/user/UID/bus`, so the keychain also works in the bare environment that editors give the bridge.
+//! On Linux the keychain is the Secret Service on the D-Bus session bus. Editors start the MCP bridge with few
+//! environment variables, which may not name that bus. The keychain still works, because the library `zbus` then looks
+//! at `/run/user/UID/bus`.
 
 use std::fmt;
 use std::sync::mpsc::{RecvTimeoutError, sync_channel};
@@ -23,7 +24,8 @@ const OPERATION_LIMIT: Duration = Duration::from_secs(45);
 pub(crate) struct Entry(String);
 
 impl Entry {
-    /// Names a guest's key for `slot`, or the account's key if there is no slot.
+    /// Returns the keychain entry for a guest's key to the agent `slot`. If `slot` is `None`, returns the entry for the
+    /// account's key.
     pub fn for_key(address: &str, slot: Option<&Slot>) -> Entry {
         match slot {
             Some(slot) => Entry(format!("guest {slot} at {address}")),
@@ -31,7 +33,7 @@ impl Entry {
         }
     }
 
-    /// Names the secret with which a `join` that was interrupted can be repeated.
+    /// Returns the keychain entry for the secret that is needed to repeat an interrupted `join`.
     pub fn for_unfinished_join(address: &str) -> Entry {
         Entry(format!("unfinished join at {address}"))
     }

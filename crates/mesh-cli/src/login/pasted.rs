@@ -11,7 +11,7 @@ use crate::command;
 
 pub(crate) const MAX_KEY_BYTES: usize = 16 << 10;
 const INVITE_PREFIX: &str = "mc_inv_";
-/// Start of room keys and invites, and start of signed tokens.
+/// Prefixes that mark a secret: `mc_` starts room keys and invites, and `eyJ` starts signed tokens.
 const SECRET_PREFIXES: [&str; 2] = ["mc_", "eyJ"];
 const ADDRESS_RULE: &str = "the address must look like https://HOST[:PORT] or http://HOST[:PORT], without a user name";
 
@@ -21,8 +21,8 @@ pub(crate) struct Invite {
     pub address: Option<String>,
 }
 
-/// Returns the gateway's base URL. An address without a scheme gets `https`, except on loopback, so that a guess never
-/// sends a key over the network unencrypted.
+/// Returns the gateway's base URL. An address without a scheme gets `https`, so that a key is never sent over the
+/// network unencrypted by default. Only a loopback address gets `http`.
 pub(crate) fn address(text: &str) -> Result<String> {
     let text = unquoted(text).split(['?', '#']).next().unwrap_or_default();
     let is_secret = SECRET_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
@@ -73,7 +73,8 @@ fn unquoted(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || "\"'`<>()“”‘’\u{feff}\u{200b}".contains(c))
 }
 
-/// Removes the gateway's own paths. The rest is the prefix under which a proxy serves the gateway, usually none.
+/// Strips the gateway's own endpoints, such as `/mcp`, from the end of a URL path. Returns the rest, which is the
+/// prefix under which a proxy serves the gateway and is usually empty.
 fn path_prefix(path: &str) -> &str {
     let path = path.split_once("/join/").map_or(path, |(prefix, _invite)| prefix).trim_end_matches('/');
     ["/mcp", "/mesh/v1"].iter().find_map(|own| path.strip_suffix(own)).unwrap_or(path)

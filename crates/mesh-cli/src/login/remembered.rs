@@ -1,4 +1,5 @@
-//! Remembers addresses and a guest's slots in `mesh.json`. The file never holds a secret.
+//! Stores in `mesh.json` the gateway addresses that the user has used, and the agents that the user may run as a guest.
+//! The file never holds a secret.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -25,7 +26,7 @@ struct Guest {
 }
 
 impl Remembered {
-    /// Reads the file. A user without the file or without a home folder has nothing remembered.
+    /// Reads `mesh.json`. Returns an empty value if the file does not exist or the user has no home folder.
     pub fn read() -> Result<Remembered> {
         folder().map_or_else(|| Ok(Remembered::default()), |folder| Remembered::read_in(&folder))
     }
@@ -36,21 +37,22 @@ impl Remembered {
         Remembered::update_in(&folder, change)
     }
 
-    /// Returns the address of `slot` if the user is its guest, else that of the last login, else that of the last
-    /// invite.
+    /// Returns the address to connect to. If the user has joined `slot` as a guest, this is the address saved for that
+    /// slot. Otherwise it is the address of the last login or, without a login, of the last invite.
     pub fn address(&self, slot: Option<&Slot>) -> Option<&str> {
         let of_slot = slot.and_then(|slot| self.guests.iter().rfind(|guest| guest.slot == slot.to_string()));
         let of_last_invite = self.guests.last().map(|guest| &guest.address);
         of_slot.map(|guest| &guest.address).or(self.accounts.last()).or(of_last_invite).map(String::as_str)
     }
 
-    /// Returns the guest's slots, oldest first: all of them, or those at `address`.
+    /// Returns the agents (`MESH/AGENT`) that the user has joined as a guest, oldest first. If `address` is given,
+    /// returns only the agents at that gateway.
     pub fn guest_slots(&self, address: Option<&str>) -> Vec<Slot> {
         let guests = self.guests.iter().filter(|guest| address.is_none_or(|address| guest.address == address));
         guests.filter_map(|guest| guest.slot.parse().ok()).collect()
     }
 
-    /// Adds a guest's slot, or an account if there is no slot.
+    /// Remembers a login at `address`: a guest login for the agent in `slot`, or an account login if `slot` is `None`.
     pub fn add(&mut self, address: &str, slot: Option<&Slot>) {
         self.remove(address, slot);
         match slot {
@@ -59,7 +61,8 @@ impl Remembered {
         }
     }
 
-    /// Removes a guest's slot, or an account if there is no slot.
+    /// Forgets a login at `address`: the guest login for the agent that `slot` names, or the account login if `slot` is
+    /// `None`.
     pub fn remove(&mut self, address: &str, slot: Option<&Slot>) {
         match slot {
             Some(slot) => self.guests.retain(|guest| guest.address != address || guest.slot != slot.to_string()),

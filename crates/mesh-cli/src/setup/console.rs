@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal, Write};
 
 use anyhow::{Context, Result};
 
-/// Prints one line. A closed output is ignored, so that it cannot interrupt a series of changes.
+/// Prints one line. Ignores write errors, so that a closed stdout cannot stop `setup` halfway through its changes.
 pub(crate) fn say(line: impl Display) {
     let _ = writeln!(io::stdout(), "{line}");
 }

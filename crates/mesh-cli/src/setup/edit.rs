@@ -1,6 +1,7 @@
-//! One change to a configuration file, and its reversal, in any of the formats.
+//! Applies or reverts one change to a configuration file in JSON, TOML or plain text.
 //!
-//! The modules for JSON and TOML see text with line feeds and without a byte order mark. This module restores both.
+//! This module normalizes line endings to line feeds and strips any byte order mark before it calls the modules for
+//! JSON and TOML. Afterwards it restores the file's original line endings and mark.
 
 use anyhow::{Result, bail, ensure};
 use serde::{Deserialize, Serialize};
@@ -11,7 +12,8 @@ use super::{json, toml};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The keys that say which server an entry starts or calls. They are written first.
+/// The keys in an editor's MCP server entry that give the server's command or URL. `setup` writes them before the other
+/// keys.
 const IDENTIFYING_KEYS: [&str; 4] = ["command", "args", "url", "serverUrl"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -53,7 +55,7 @@ impl Edit {
         Edit::new(path, Action::Delete)
     }
 
-    /// Returns true if both edits decide the same value or the same element of a list.
+    /// Returns true if both edits change the same value, or append the same element to the same list.
     pub(super) fn has_same_target(&self, other: &Edit) -> bool {
         self == other || (self.path == other.path && !matches!(self.action, Action::Append(_)))
     }
@@ -75,8 +77,8 @@ impl Edit {
         }
     }
 
-    /// Returns true if the document has the result of this edit. An entry counts also after the user adjusted it,
-    /// but not after the user replaced it with another server.
+    /// Returns true if the document contains the result of this edit. An MCP server entry still counts if the user has
+    /// adjusted it, but not if the user has replaced it with another server.
     fn is_recognized(&self, document: &Value) -> bool {
         match (&self.action, self.target(document)) {
             (Action::Set(Value::Object(written)), Some(found)) => {
@@ -89,7 +91,7 @@ impl Edit {
 }
 
 impl Format {
-    /// Parses a file. An error names line and cause.
+    /// Parses the text of a file. An error states the line number and the cause.
     pub(crate) fn read(self, text: &str) -> Result<Value> {
         let text = plain(text);
         match self {
@@ -99,7 +101,7 @@ impl Format {
         }
     }
 
-    /// Returns the text with the edit, which is the same text if the edit is there already.
+    /// Applies `edit` to `text` and returns the result. Returns `text` unchanged if it already contains the edit.
     pub(super) fn apply(self, text: &str, edit: &Edit) -> Result<String> {
         if edit.is_applied(&self.read(text)?) {
             return Ok(text.to_owned());
@@ -121,7 +123,8 @@ impl Format {
         Ok(in_style_of(text, &after))
     }
 
-    /// Takes an edit out of a text that the user has changed since, and puts back what `original` had in its place.
+    /// Reverts `edit` in `text`, which the user has changed since the edit was made. Restores the value that `original`
+    /// had at the edited place.
     pub(super) fn undo(self, text: &str, edit: &Edit, original: &str) -> Result<String> {
         if !edit.is_recognized(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
             return Ok(text.to_owned());
@@ -142,7 +145,8 @@ impl Format {
     }
 }
 
-/// Returns the fields of an entry in the order in which they are written: type, identifying keys, all others.
+/// Returns the fields of a server's entry in the order for the configuration file: `type`, then the `IDENTIFYING_KEYS`,
+/// then all others.
 pub(super) fn in_reading_order(entry: &Map<String, Value>) -> Vec<(&String, &Value)> {
     let mut fields: Vec<_> = entry.iter().collect();
     let rank = |key: &str| IDENTIFYING_KEYS.iter().position(|other| *other == key).unwrap_or(usize::MAX);
@@ -158,7 +162,8 @@ fn join_lines<'a>(lines: impl Iterator<Item = &'a str>) -> String {
     lines.flat_map(|line| [line, "\n"]).collect()
 }
 
-/// Gives `changed` the byte order mark of `model`, its ending for each line, and its lack of a final line ending.
+/// Returns `changed` in the style of `model`: with the same byte order mark and the same line endings. The result has
+/// no final line ending if `model` lacks one.
 fn in_style_of(model: &str, changed: &str) -> String {
     let body = model.trim_start_matches(BYTE_ORDER_MARK);
     let mut result = model[..model.len() - body.len()].to_owned();

@@ -29,7 +29,7 @@ pub(super) fn line_at(text: &[u8], offset: usize) -> usize {
     text.iter().take(offset).filter(|byte| **byte == b'\n').count() + 1
 }
 
-/// Adds path and remedy to the reason why a file cannot be read or edited.
+/// Returns the error for a file that cannot be read or edited: the file's path, `reason`, and advice for the user.
 pub(crate) fn unusable(path: &Path, reason: &anyhow::Error) -> anyhow::Error {
     anyhow!("{}: {reason:#}; the file was left alone, correct it and try again", path.display())
 }

@@ -35,7 +35,7 @@ pub(crate) struct EditorRecord {
     pub name: String,
     pub address: String,
     pub options: Options,
-    /// The Conclave program that the editor's files name.
+    /// Path of the Conclave executable, as written in the editor's configuration files.
     pub program: PathBuf,
 }
 
@@ -44,11 +44,11 @@ pub(super) struct FileRecord {
     pub format: Format,
     /// The copy of the file from before the first edit, or `None` if `setup` created the file.
     pub copy: Option<PathBuf>,
-    /// The edits that lead from the copy to the file as `setup` left it.
+    /// The edits that `setup` has made to the file since `copy` was taken.
     pub edits: Vec<(Owner, Edit)>,
 }
 
-/// A group of edits that are made and taken back together.
+/// Identifies a group of edits that are applied together and undone together.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub workspace: PathBuf,
@@ -61,7 +61,7 @@ pub(super) enum Part {
     WorkspaceFile,
     Instructions,
     Editor(String),
-    /// The deletion of an entry of the old package.
+    /// The deletion of an MCP server entry that the older `meshcode` package left in an editor's configuration.
     OldEntry {
         editor: String,
         name: String,
@@ -100,7 +100,8 @@ impl FileRecord {
         self.edits.iter().map(|(_, edit)| edit.clone()).collect()
     }
 
-    /// Replaces the edits of `owner` where they stand, so that the entries of a file keep their order.
+    /// Replaces the edits of `owner` with `edits`, at the same position in the list. The entries of the edited file
+    /// thus keep their order.
     pub fn replace(&mut self, owner: &Owner, edits: &[Edit]) {
         let index = self.edits.iter().position(|(other, _)| other == owner).unwrap_or(self.edits.len());
         self.edits.retain(|(other, _)| other != owner);

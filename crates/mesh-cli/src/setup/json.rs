@@ -7,7 +7,8 @@ use serde_json::Value;
 
 use super::edit::in_reading_order;
 
-/// Editors accept comments and trailing commas at most, so a file with other liberties is broken for them too.
+/// Allows comments and trailing commas, but no other extensions of JSON. No editor accepts more, so a file that this
+/// parser rejects is also invalid for the editor.
 const SYNTAX: ParseOptions = ParseOptions {
     allow_comments: true,
     allow_trailing_commas: true,
@@ -55,7 +56,8 @@ pub(super) fn restore(text: &str, path: &[String], original: &str) -> Result<Str
     let root = parse(text)?;
     let original = parse(original)?;
     if let Some(value) = find(&original, path).and_then(|property| property.value()) {
-        // The raw text of a string is printed as it is, so the old value comes back with its comments and order.
+        // Insert a placeholder string, and replace its raw text with the source text of the old value. Raw text is
+        // printed unchanged, so the old value keeps its comments and its order of keys.
         let property = find_or_add(&root, path, CstInputValue::Null)?;
         property.set_value(CstInputValue::String(String::new()));
         let placeholder = property.value().and_then(|node| node.as_string_lit());

@@ -40,7 +40,7 @@ pub(crate) async fn agent(api: &Api, slot: &Slot, program: &Program) -> Result<V
     }
 }
 
-/// Joins names for a message.
+/// Joins names with commas, for a message to the user. Returns "none" if there are no names.
 pub(crate) fn list<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
     let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
     if names.is_empty() { "none".to_owned() } else { names.join(", ") }

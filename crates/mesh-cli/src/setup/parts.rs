@@ -14,7 +14,7 @@ use crate::workspace::{self, Machine, Workspace};
 /// The files in which editors look for instructions.
 const INSTRUCTION_FILES: [&str; 2] = ["AGENTS.md", "CLAUDE.md"];
 
-/// Plans the workspace and the editor's entry.
+/// Plans the file changes that set up the workspace and add the MCP server's entry to the editor's configuration.
 pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -> Result<Plan> {
     let Request { slot, folder, editor, .. } = request;
     ensure!(!folder.exists() || folder.is_dir(), "{} is not a folder; name another one with --dir", folder.display());
@@ -67,7 +67,7 @@ pub(crate) fn install_instead_of(machine: &Machine, program: &Program, request: 
     Ok(plan)
 }
 
-/// Plans to note that an editor which is set up already is the last one that was used.
+/// Returns a plan that records `editor` as the editor last used in `folder`. The editor must already be set up there.
 pub(crate) fn mark_as_last(machine: &Machine, folder: &Path, editor: &Editor) -> Result<Plan> {
     let mut plan = Plan::new(machine)?;
     if let Some(mut record) = take_record(&mut plan, folder) {
@@ -77,7 +77,8 @@ pub(crate) fn mark_as_last(machine: &Machine, folder: &Path, editor: &Editor) ->
     Ok(plan)
 }
 
-/// Plans to take back the changes for one editor, or for all. The workspace's own files go with its last editor.
+/// Plans to undo the changes that `setup` made for one editor, or for all. Removing a workspace's last editor also
+/// undoes the changes that its editors share: the workspace file and the instructions.
 pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor>) -> Result<Plan> {
     let mut plan = Plan::new(machine)?;
     let Some(mut record) = take_record(&mut plan, folder) else { return Ok(plan) };
@@ -108,7 +109,8 @@ fn take_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceRecord> {
     Some(plan.journal.workspaces.remove(index))
 }
 
-/// Records a workspace as the last one used and plans its workspace file, unless it has no editor left.
+/// Records a workspace as the last one used, and adds the write of its workspace file to the plan. Does nothing if the
+/// workspace has no editor left.
 fn put_record(plan: &mut Plan, record: WorkspaceRecord) -> Result<()> {
     let Some(last) = record.editors.last() else { return Ok(()) };
     let fields =

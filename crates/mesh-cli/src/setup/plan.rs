@@ -1,8 +1,9 @@
 //! Computes the new content of files in memory, shows it as a diff, and writes all of it or nothing.
 //!
-//! A file is *untouched* if its recorded edits, applied to its copy, give exactly its content. An untouched file is
-//! computed anew from the copy, which is why `--remove` restores it byte for byte. In a file that the user has changed,
-//! only the edits themselves are applied or undone.
+//! Before `setup` first edits a file, it makes a backup copy, and it records each edit. A file is *untouched* if the
+//! recorded edits, applied to the backup, give exactly the file's content. An untouched file is rebuilt from the
+//! backup, so `--remove` restores it byte for byte. If the user has changed the file, the edits are applied or undone
+//! in its current content instead.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -15,10 +16,11 @@ use super::journal::{FileRecord, Journal, Owner};
 use super::{Edit, Format, files};
 use crate::workspace::{self, Machine};
 
-/// Unchanged lines shown around a change. There are few, because other entries can hold secrets.
+/// Number of unchanged lines shown around a change. The number is small, because neighbouring entries in the file can
+/// hold secrets.
 const CONTEXT_LINES: usize = 1;
 
-/// The edits that one file shall have.
+/// The edits that one configuration file should contain once the plan is carried out.
 pub(crate) struct FileEdits {
     pub path: PathBuf,
     pub format: Format,
@@ -39,7 +41,8 @@ struct Change {
     step: Step,
 }
 
-/// The order of writing. A copy exists for as long as the file differs from it.
+/// The order in which a plan's changes are written. The backup copy of a file is created before the file changes, and
+/// is deleted only after the edits to the file are undone.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     CreateCopy,
@@ -48,11 +51,11 @@ enum Step {
     DeleteCopy,
 }
 
-/// The file as it was before the first edit.
+/// Content of a configuration file before `setup` first edited it.
 enum Original {
     Absent,
     Text(String),
-    /// The user deleted or damaged the copy.
+    /// The original content is unknown, because the user deleted or damaged the backup copy that `setup` made.
     Unknown,
 }
 
@@ -62,7 +65,8 @@ impl Plan {
         Ok(Plan { journal: Journal::load(machine)?, journal_path, changes: BTreeMap::new() })
     }
 
-    /// Makes `wanted` the only edits of `owner`, and takes its other edits back.
+    /// Plans the changes that make `wanted` the only file edits recorded for `owner`. Any other edits that were made
+    /// for `owner` earlier are undone.
     pub(super) fn replace(&mut self, owner: &Owner, wanted: Vec<FileEdits>) -> Result<()> {
         let mut by_path = BTreeMap::new();
         for (path, record) in &self.journal.files {
@@ -92,7 +96,7 @@ impl Plan {
         self.changes_of(Step::File).map(diff).collect()
     }
 
-    /// Returns the paths of the copies that the plan creates.
+    /// Returns the paths of the backup copies that the plan creates.
     pub(super) fn new_copies(&self) -> impl Iterator<Item = &PathBuf> {
         self.changes_of(Step::CreateCopy).map(|(path, _)| path)
     }
@@ -113,14 +117,14 @@ impl Plan {
             let result = files::write(path, change.after.as_deref(), change.permissions.as_ref());
             if result.is_err() {
                 for (path, change) in changes[..index].iter().rev() {
-                    // The first error is the one to report.
+                    // Ignore errors while undoing the earlier writes, so that the original error is reported.
                     let _ = files::write(path, change.before.as_deref(), change.permissions.as_ref());
                 }
             }
             result.with_context(|| format!("cannot write {}; check the permissions of its folder", path.display()))
         });
         for folder in self.journal.created_folders.iter().rev() {
-            // This fails for a folder that still holds files, which must stay.
+            // Ignore the error. Removal fails if the folder still holds files, and such a folder must stay.
             let _ = fs::remove_dir(folder);
         }
         result
@@ -207,7 +211,7 @@ impl Plan {
 }
 
 impl Original {
-    /// Returns the content that the original has after `edits`.
+    /// Applies `edits` to the file's original content, and returns the result.
     fn with(&self, format: Format, edits: &[Edit]) -> Result<Option<String>> {
         ensure!(!matches!(self, Original::Unknown), "the copy of the file is missing");
         apply_all(format, self.text().map(str::to_owned), edits)
@@ -225,7 +229,8 @@ fn apply_all(format: Format, text: Option<String>, edits: &[Edit]) -> Result<Opt
     edits.iter().try_fold(text, |text, edit| format.apply(&text.unwrap_or_default(), edit).map(Some))
 }
 
-/// Undoes the edits that `record` no longer has and applies `wanted`, in a file that the user has changed.
+/// Updates the text of a file that the user has changed. Undoes those of `old_edits` that `record` no longer lists, and
+/// then applies `wanted`.
 fn edit_in_place(
     record: &FileRecord,
     current: Option<String>,

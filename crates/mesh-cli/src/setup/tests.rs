@@ -1,4 +1,4 @@
-//! Tests of `setup` in a temporary home folder, and the fixture that `run` and `doctor` share with them.
+//! Tests `setup` in a temporary home folder. The tests of `run` and `doctor` use the same fixture.
 
 mod entries;
 mod file_kinds;
@@ -59,7 +59,7 @@ impl Home {
         }
     }
 
-    /// Returns the request to set up an editor as an agent of `shop` in the agent's own workspace.
+    /// Returns a request that sets up `editor` for `agent` of the team `shop`, in the agent's own workspace folder.
     pub(crate) fn own_request(&self, editor: &str, agent: &str) -> Request {
         let slot = Slot::new("shop", agent).unwrap();
         Request { folder: self.machine.workspace_folder(&slot, None).unwrap(), slot, ..self.request(editor) }
@@ -81,7 +81,7 @@ impl Home {
         Home::commit(parts::uninstall(&self.machine, &request.folder, Some(request.editor)))
     }
 
-    /// Writes a plan and returns its diff.
+    /// Writes the plan's changes to the files, and returns the diff of those changes.
     pub(crate) fn commit(plan: Result<Plan>) -> Result<String> {
         let plan = plan?;
         let diff = plan.diff();

@@ -16,7 +16,8 @@ pub(super) fn set(text: &str, table: &str, name: &str, entry: &Map<String, Value
     put(text, table, name, Item::Table(fields.collect()))
 }
 
-/// Gives the entry the content that it has in `original`, or removes it if `original` lacks it.
+/// Returns the TOML `text` with the entry `name` of `table` reset to its content in `original`. Removes the entry if
+/// `original` lacks it.
 pub(super) fn restore(text: &str, table: &str, name: &str, original: &str) -> Result<String> {
     if let Some(entry) = parse(original)?.into_mut().get(table).and_then(|entries| entries.get(name)) {
         return put(text, table, name, entry.clone());
@@ -36,7 +37,8 @@ fn parse(text: &str) -> Result<Document<&str>> {
     })
 }
 
-/// Adds an entry, or replaces it where it stands and in the form that it has: with a header, or inline.
+/// Adds an entry, or replaces an existing one in place. A replaced entry keeps its TOML form: a table with a header, or
+/// an inline table.
 fn put(text: &str, table: &str, name: &str, mut entry: Item) -> Result<String> {
     let parsed = parse(text)?;
     let offset = parsed.as_table().key(table).and_then(Key::span).map_or(0, |span| span.start);
@@ -72,7 +74,8 @@ fn put(text: &str, table: &str, name: &str, mut entry: Item) -> Result<String> {
 fn append(text: &str, table: &str, name: &str, entry: Item) -> String {
     let mut entry = entry.into_table().map_or_else(|other| other, Item::Table);
     if let Some(entry) = entry.as_table_mut() {
-        // The comments above an entry stay in the file when the entry is removed, so they must not come back with it.
+        // Drop the comments above the entry. Removing an entry leaves its comments in the file, so restoring the entry
+        // with them would duplicate them.
         entry.decor_mut().clear();
         entry.set_dotted(false);
     }
@@ -89,11 +92,11 @@ fn append(text: &str, table: &str, name: &str, entry: Item) -> String {
     format!("{text}{separator}{addition}")
 }
 
-/// Hands the lines above the header of a removed table to the next header, or to the end of the file.
-/// toml_edit counts these lines as a part of the table, but they are the user's.
+/// Keeps the lines above the header of a removed table, by attaching them to the next header or to the end of the file.
+/// toml_edit would delete these lines with the table, but the user wrote them.
 fn keep_comments_above(removed: &Table, document: &mut DocumentMut) {
     let above = lines_above(removed);
-    // The last empty line is the one that `append` added.
+    // Drop the last empty line, which `append` added as a separator before the table.
     let kept = above.strip_suffix('\n').filter(|rest| rest.is_empty() || rest.ends_with('\n')).unwrap_or(above);
     let mut later = Vec::new();
     for_each_table(document, &mut |table| {
@@ -130,7 +133,7 @@ fn for_each_table(table: &mut Table, visit: &mut dyn FnMut(&mut Table)) {
     }
 }
 
-/// Converts the kinds of values that entries of servers have. All others become null.
+/// Converts a TOML item to JSON. Supports the value types that MCP server entries use; all other types become null.
 fn to_json(item: &Item) -> Value {
     if let Some(table) = item.as_table_like() {
         return Value::Object(table.iter().map(|(key, item)| (key.to_owned(), to_json(item))).collect());

@@ -1,4 +1,4 @@
-//! `invite`, `invites` and `revoke-invite`.
+//! Implements the subcommands `invite`, `invites` and `revoke-invite`.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use clap::{Args, value_parser};
@@ -63,7 +63,8 @@ pub(crate) async fn list(args: ListArgs, address: Option<&str>) -> Result<()> {
 }
 
 pub(crate) async fn revoke(args: RevokeArgs, address: Option<&str>) -> Result<()> {
-    // The id is checked here and not by clap, whose error would repeat an invite that was pasted instead of its id.
+    // Check the id here instead of in clap. If the user pasted the secret invite instead of its id, clap's error
+    // message would print the invite.
     ensure!(!args.id.contains("mc_inv_"), "this is the invite itself; `{} invites MESH` shows its id", command());
     let id = parse_id(&args.id)?;
     match account_api(address)?.delete(&format!("/invites/{id}")).await {

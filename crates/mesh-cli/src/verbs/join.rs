@@ -1,7 +1,7 @@
 //! `join`: exchanges an invite for a guest's key.
 //!
-//! An invite works only once. So the keychain and the configuration are written before the invite is sent, and a
-//! machine that cannot keep the key leaves the invite unused.
+//! An invite works only once. The command therefore checks that it can write the keychain and the configuration before
+//! it sends the invite. On a machine that cannot store the key, the invite stays unused.
 
 use anyhow::{Context, Result, anyhow};
 use clap::Args;
@@ -17,7 +17,7 @@ use crate::slot::Slot;
 
 #[derive(Args)]
 pub(crate) struct JoinArgs {
-    /// The invite (mc_inv_…) or its address
+    /// The invite (mc_inv_…) or its URL
     invite: String,
     /// Your name, as the meshwork's owner will see it [default: your user name]
     #[arg(long, value_name = "NAME")]
@@ -81,8 +81,9 @@ impl Join {
         Ok(())
     }
 
-    /// Writes the request's id to the keychain, which also proves that the keychain can be written. Reuses the id of an
-    /// interrupted `join` with the same invite, because the gateway answers the same id with the same key.
+    /// Returns the request id for redeeming the invite, after writing it to the keychain. The write also proves that
+    /// the keychain is writable. Reuses the id of an interrupted `join` with the same invite, because the gateway
+    /// answers a repeated id with the same key.
     fn stored_request_id(&self, unfinished: &Entry) -> Result<String> {
         let prefix = format!("{} ", self.invite);
         let earlier = unfinished.read()?.and_then(|stored| stored.strip_prefix(&prefix).map(str::to_owned));
@@ -91,7 +92,7 @@ impl Join {
         Ok(request_id)
     }
 
-    /// Returns the guest's slot and key.
+    /// Redeems the invite. Returns the meshwork and agent that the guest may act as, and the guest's key.
     async fn accept(&self, request_id: &str) -> Result<(Slot, String)> {
         let body = json!({"invite": self.invite, "display_name": self.display_name, "request_id": request_id});
         let answer = self.api.post("/join", body).await.with_context(|| format!("cannot join at {}", self.address))?;

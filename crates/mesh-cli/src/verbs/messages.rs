@@ -1,4 +1,5 @@
-//! `send` and `read`: write and read an agent's messages by hand. Neither makes a window live or confirms a message.
+//! Implements `send` and `read`, with which a person writes and reads an agent's messages. Neither command takes the
+//! agent over from an editor, or confirms that a message was received.
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, value_parser};
@@ -9,7 +10,7 @@ use crate::api::{Api, random_id};
 use crate::login;
 use crate::slot::{Slot, parse_agent, parse_mesh};
 
-/// Most messages that the gateway gives in one answer.
+/// Maximum number of messages that the gateway returns in one response.
 const PAGE: u8 = 100;
 
 #[derive(Args)]

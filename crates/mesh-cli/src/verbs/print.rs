@@ -22,11 +22,12 @@ pub(crate) fn line(text: &str) -> Result<()> {
 
 /// Prints text and a line feed on standard error.
 pub(crate) fn note(text: &str) {
-    // There is no other place to report that standard error is closed.
+    // Ignore a write error: if standard error is closed, there is nowhere to report it.
     let _ = writeln!(std::io::stderr(), "{}", escape_controls(text));
 }
 
-/// Prints an indented JSON document. [`line()`] escapes characters as JSON does, so the value stays the same.
+/// Prints an indented JSON document. [`line()`] replaces control characters with `\uXXXX`, which is valid JSON for the
+/// same characters, so the output still parses to the same value.
 pub(super) fn json(value: &Value) -> Result<()> {
     line(&serde_json::to_string_pretty(value)?)
 }
@@ -54,7 +55,8 @@ pub(super) fn table(columns: &[&str], records: &[Value]) -> String {
     rows.iter().map(padded).collect::<Vec<_>>().join("\n")
 }
 
-/// Renders a value on one line, so that text from an agent cannot pose as another row.
+/// Renders a value as a table cell on one line. Otherwise, line breaks in an agent's text could fake further table
+/// rows.
 pub(crate) fn cell(value: &Value) -> String {
     let text = match value {
         Value::Null => String::new(),

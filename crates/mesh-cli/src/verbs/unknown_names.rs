@@ -10,7 +10,8 @@ use crate::api::{Api, Refusal};
 const MIN_SIMILARITY: f64 = 0.7;
 const MAX_LISTED_NAMES: usize = 20;
 
-/// Passes `answer` on. If the gateway refused because `mesh` or one of `agents` is unknown, adds the real names.
+/// Returns `answer`. If the gateway refused the request because `mesh` or one of `agents` is unknown, adds the names
+/// that do exist to the error.
 pub(super) async fn explain(answer: Result<Value>, api: &Api, mesh: &str, agents: &[&str]) -> Result<Value> {
     let Err(error) = answer else { return answer };
     if error.downcast_ref::<Refusal>().is_some_and(|refusal| matches!(refusal.status, 400 | 403 | 404))

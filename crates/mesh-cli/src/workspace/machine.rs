@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use crate::setup::files;
 use crate::slot::Slot;
 
-/// The user's environment as a value, so that tests can work in a temporary folder.
+/// The user's folders and settings paths. Tests replace them with paths in a temporary folder.
 pub(crate) struct Machine {
     pub home: PathBuf,
     pub current_folder: PathBuf,
@@ -20,7 +20,7 @@ pub(crate) struct Machine {
     pub cline_settings: PathBuf,
     /// The value of `PATH`.
     pub search_path: Option<OsString>,
-    /// Name and value of the variable that chooses the editor.
+    /// Name and value of the environment variable that chooses the editor, such as `CONCLAVE_EDITOR`.
     pub editor_variable: Option<(&'static str, String)>,
     /// The file that `CONCLAVE_TLS_CA` names.
     pub tls_ca: Option<PathBuf>,
@@ -67,7 +67,8 @@ impl Machine {
         Ok(machine)
     }
 
-    /// Returns the full path, without symbolic links, of `dir`, or else of the agent's own workspace.
+    /// Returns the absolute path of `dir`, with symbolic links resolved. If `dir` is `None`, uses the agent's default
+    /// workspace folder.
     pub(crate) fn workspace_folder(&self, slot: &Slot, dir: Option<&Path>) -> Result<PathBuf> {
         files::resolve(&match dir {
             Some(dir) => self.current_folder.join(dir),

@@ -1,4 +1,5 @@
-//! Lets a person look at an agent and speak for it, without taking its window or confirming its messages.
+//! Lets a person inspect an agent and act in its name. The agent's editor stays connected as that agent, and the
+//! agent's messages stay unconfirmed.
 
 use std::sync::Arc;
 
@@ -54,7 +55,8 @@ pub(super) async fn send(caller: Arc<Caller>, meshwork: &str, mut body: Fields) 
     tools::call_as_agent(&actor, "send", &arguments, None).await
 }
 
-/// Ends the lease of the agent's live window, so that the next other window that calls becomes live.
+/// Ends the lease of the editor window that currently acts as the agent. The next call from any other window takes the
+/// lease.
 pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Result<Answer> {
     let actor = Actor::new(caller, meshwork, Some(agent), None).await?;
     let freed = actor.meshwork.change_board(|board, transaction| {
@@ -62,7 +64,8 @@ pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Re
         let lease = board.live.get(agent);
         if let Some(lease) = lease {
             end_lease(agent, lease, transaction);
-            // Otherwise the old window would take the lease again before the new editor has started.
+            // Record the old editor window as dismissed. Otherwise that window would take the agent's lease again
+            // before the new editor has started.
             transaction.put_for(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
         }
         Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 use crate::error::{Error, Result};
 use crate::names::shorten;
 
-/// The fields of a request's body that were not taken yet.
+/// The JSON fields of a request's body that the handler has not read yet.
 pub(super) struct Fields(Map<String, Value>);
 
 pub(super) fn parse(body: &[u8]) -> Result<Fields> {
@@ -16,7 +16,8 @@ pub(super) fn parse(body: &[u8]) -> Result<Fields> {
 }
 
 impl Fields {
-    /// Takes a text of at most `limit` bytes.
+    /// Removes the string field `name` from the body and returns its value. Fails if the value is not a string of at
+    /// most `limit` bytes.
     pub fn text(&mut self, name: &str, limit: usize) -> Result<Option<String>> {
         match self.0.remove(name) {
             None => Ok(None),
@@ -29,14 +30,14 @@ impl Fields {
         self.text(name, limit)?.ok_or_else(|| Error::invalid(name, "is missing"))
     }
 
-    /// Takes a whole number from 1 to `limit`.
+    /// Removes the field `name` from the body and returns its value, which must be a whole number from 1 to `limit`.
     pub fn count(&mut self, name: &str, limit: u64) -> Result<Option<u64>> {
         let invalid = || Error::invalid(name, format!("must be a whole number from 1 to {limit}"));
         let count = |value: Value| value.as_u64().filter(|count| (1..=limit).contains(count)).ok_or_else(invalid);
         self.0.remove(name).map(count).transpose()
     }
 
-    /// Refuses fields that were not taken.
+    /// Fails if the body still has a field that the handler has not read. The error lists the `accepted` field names.
     pub fn finish(self, accepted: &str) -> Result<()> {
         match self.0.keys().next() {
             Some(name) => Err(Error::invalid(&shorten(name, 64), format!("is unknown; the fields are {accepted}"))),

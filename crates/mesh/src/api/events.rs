@@ -1,7 +1,7 @@
 //! Streams a meshwork's log and changes as server-sent events, for consoles.
 //!
-//! The last event of each batch has an `id`, a revision. A client that reconnects passes it as `after` or as
-//! `Last-Event-ID`.
+//! The last event of each batch has a revision as its `id`. A client that reconnects passes that revision as `after` or
+//! as `Last-Event-ID`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,11 +28,11 @@ use crate::web::{self, Body};
 
 /// Time between two checks of the caller's key. A revocation must end streams within two seconds.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Idle time after which a comment keeps proxies from closing the stream.
+/// Idle time after which the gateway sends a comment line on the event stream, so that proxies do not close the stream.
 const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
 /// Kinds of records that guests see.
 const FOR_GUESTS: [&str; 7] = ["agents", "live", "activity", "waits", "reports", "tasks", "pad"];
-/// Further kinds of records that owners see.
+/// Kinds of records that a meshwork's owner sees in addition to `FOR_GUESTS`.
 const FOR_OWNERS: [&str; 6] = ["claims", "memory", "prompts", "members", "invites", "links"];
 
 struct Feed {
@@ -95,7 +95,8 @@ impl Feed {
     }
 }
 
-/// Formats the events of an update that the reader may see. `guest` is the reader's agent if the reader is a guest.
+/// Formats an update as server-sent events, and omits those that the client may not see. `guest` is the name of the
+/// client's agent if the client has joined by an invite.
 fn format(update: Update, guest: Option<&str>) -> Option<String> {
     let events: Vec<(&str, Value)> = match update.kind {
         UpdateKind::Live(_) => vec![("live", json!({"revision": update.revision}))],
@@ -146,7 +147,8 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
     }
 }
 
-/// Guests see the team's reports and messages, but not the messages of other agents that cross a link.
+/// True if a guest that runs `agent` may see the event. Guests see the team's reports and messages. A message to or
+/// from a linked meshwork is visible only if `agent` is its recipient.
 fn is_for_guest(kind: &str, body: &Value, agent: &str) -> bool {
     let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
     kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))

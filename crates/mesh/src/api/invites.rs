@@ -1,7 +1,7 @@
 //! Creates, lists, revokes and redeems invites.
 //!
-//! An invite and the key that it becomes are a room key without permissions. The room key proves who the guest is. The
-//! record `Member` decides what the guest may do.
+//! An invite, and the key for which it is redeemed, are stored as one room key that grants no permissions. The room key
+//! only proves who the guest is. The guest's `Member` record decides what the guest may do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +26,8 @@ use crate::tools::{Answer, fields, manage};
 use crate::transaction::Transaction;
 
 const DEFAULT_DAYS: u64 = 7;
-/// Maximum lifetime of an invite and of a key that expires. The key-value state allows no longer time to live.
+/// Maximum lifetime in days of an invite, and of a guest's key that expires. The limit equals the longest time to live
+/// that a key-value entry can have.
 const MAX_DAYS: u64 = 366;
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
 const MAX_INVITE_BYTES: usize = 256;
@@ -125,8 +126,8 @@ pub(super) async fn revoke(caller: &Caller, id: &str) -> Result<Answer> {
     Ok(fields(json!({"id": id, "state": "revoked"})))
 }
 
-/// Redeems the room key and then adds the member. If the gateway dies in between, a repeated request completes the
-/// work.
+/// Redeems the invite for its room key, and then adds the guest as a member of the meshwork. If the gateway dies in
+/// between, a repeated request completes the work.
 pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str) -> Result<Answer> {
     let text = body.required_text("invite", MAX_INVITE_BYTES)?;
     let display_name = body.text("display_name", MAX_DISPLAY_NAME_BYTES)?.unwrap_or_else(|| "guest".into());
@@ -142,7 +143,8 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
         let (agent, mut transaction) = (invite.agent.clone(), Transaction::default());
         match invite.state {
             InviteState::Revoked => return Err(gone()),
-            // Only a repetition of the request that used the invite gets this far.
+            // This is a retry of the request that used the invite. For any other request, redeeming the used invite has
+            // failed above.
             InviteState::Used => {}
             InviteState::Open => {
                 let member = Member { display_name: display_name.clone(), agent: agent.clone() };
@@ -163,7 +165,8 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
     })))
 }
 
-/// Returns the room, the number and the record of an invite that was not revoked.
+/// Looks up the invite whose secret is `text`. Returns the invite's room, number and record. Fails if the invite was
+/// revoked.
 pub(super) async fn find(shared: &Arc<Shared>, text: &str) -> Result<(Room, u32, Invite)> {
     let caller = identify(shared, text).await.map_err(refusal)?;
     if caller.credential() != CredentialKind::Invite {

@@ -1,4 +1,4 @@
-//! Serves the page that a guest sees at an invite's address. Looking at the page does not use the invite.
+//! Serves the web page that a guest sees at an invite's URL. Viewing the page does not redeem the invite.
 
 use std::sync::Arc;
 
@@ -24,7 +24,8 @@ pub(crate) async fn handle(shared: Arc<Shared>, request: Request<Body>) -> Respo
     };
     let mut response = Response::new(Body::new(Full::new(bytes::Bytes::from(format!("{HEAD}{content}\n")))));
     *response.status_mut() = status;
-    // The address is a secret, so it must not reach a cache or another site.
+    // The page's URL contains the secret invite. These headers keep the URL out of caches and out of the `Referer`
+    // header.
     for (name, value) in [
         (CONTENT_TYPE, "text/html; charset=utf-8"),
         (CACHE_CONTROL, "no-store"),

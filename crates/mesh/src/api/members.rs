@@ -27,7 +27,8 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
     Ok(fields(json!({"members": members})))
 }
 
-/// Removes the member, its window and its claims in one commit. The agent, its notes and its messages stay.
+/// Removes a member (an invited guest) in one commit, together with the lease of the member's editor window and its
+/// claims on tasks. The agent that the member ran stays, with its notes and messages.
 pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<Answer> {
     caller.require_account()?;
     let meshwork = caller.open(meshwork).await?;
@@ -41,7 +42,7 @@ pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<
         let agent = &member.value.agent;
         transaction.delete(&key::member(&id));
         match board.live.get(agent) {
-            // The agent's claims now belong to another person's window.
+            // Another person's editor now acts as this agent, so keep the agent's lease and its claims on tasks.
             Some(lease) if lease.value.member.as_ref() != Some(&id) => {
                 transaction.require(&key::live(agent), lease.revision);
                 return Ok(());

@@ -1,4 +1,4 @@
-//! Describes the caller, its meshworks, and a meshwork's status board.
+//! Answers the requests for the caller's identity, the caller's meshworks, and a meshwork's status board.
 
 use conclave_proto::v1::ListRoomsRequest;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -63,7 +63,7 @@ async fn owned_by(caller: &Caller) -> Result<Vec<String>> {
     }
 }
 
-/// Returns `None` if the room was deleted meanwhile.
+/// Returns the room's name and its agents as JSON, or `None` if the room has been deleted.
 async fn describe(room: Room) -> Result<Option<Value>> {
     let agents = match room.list(&key::agent(""), true, MAX_AGENTS).await {
         Err(error) if error.code == Code::MeshworkUnknown => return Ok(None),

@@ -1,4 +1,4 @@
-//! Decides which messages an agent gets, and which ones a meshwork may forget.
+//! Decides which messages an agent gets, and which messages a meshwork (a team of agents) may delete.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
@@ -9,18 +9,19 @@ use crate::names::random_id;
 use crate::records::{EVERYBODY, Envelope, Inbox, Message, key};
 use crate::transaction::{Transaction, to_json};
 
-/// Maximum number of messages in the answer of a wait.
+/// Maximum number of messages that one call of the `wait` tool returns.
 const WAIT_MESSAGES: usize = 20;
-/// Maximum number of old messages that one new message deletes. More than one, so that a backlog shrinks.
+/// Maximum number of old messages that are deleted when one new message is stored. The limit is above one, so that a
+/// backlog of deletable messages shrinks.
 const DELETIONS_PER_MESSAGE: usize = 8;
-/// Size of the fields that an answer adds to a stored message: id, time and `again`.
+/// Bytes that the fields `id`, `time` and `again` add to a stored message when a tool returns the message.
 const ADDED_BYTES: usize = 80;
 
-/// The envelope of a stored message.
+/// A stored message's id, name and envelope (sender and recipient), without its text.
 #[derive(Debug, Clone)]
 pub(crate) struct Letter {
     pub id: u64,
-    /// The last part of the keys of the envelope and of the message.
+    /// Random id at the end of two keys: the key of the envelope and the key of the message.
     pub name: String,
     pub envelope: Envelope,
 }
@@ -29,14 +30,16 @@ pub(crate) struct Letter {
 #[derive(Debug, Default)]
 pub(crate) struct Page {
     pub letters: Vec<Letter>,
-    /// True if messages were left out.
+    /// True if further messages did not fit into this page.
     pub more: bool,
-    /// True if older unconfirmed messages were left out. Such a page must not be confirmed by its last id.
+    /// True if older unconfirmed messages were left out. The agent must then not confirm up to the page's last id,
+    /// because that would also confirm the omitted messages.
     pub skips: bool,
 }
 
 impl Page {
-    /// Takes up to `limit` letters while they fit. Always takes the first.
+    /// Builds a page of up to `limit` messages, and stops before the page exceeds `MAX_LIST_BYTES`. The first message
+    /// is included even if it is too large.
     pub fn of<'a>(letters: impl Iterator<Item = &'a Letter>, limit: usize) -> Page {
         let (mut page, mut bytes) = (Page::default(), 0);
         for letter in letters {
@@ -56,18 +59,19 @@ impl Page {
 }
 
 impl Inbox {
-    /// Confirms the messages up to `after`, but none that the agent was never given.
+    /// Records that the agent has confirmed all messages with ids up to and including `after`. Messages that were never
+    /// delivered to the agent stay unconfirmed.
     pub fn confirm(&mut self, after: u64) {
         self.confirmed = self.confirmed.max(after.min(self.given));
     }
 
-    /// True if the page should end a wait. Messages that the window got twice do not, so that a model that never
-    /// confirms does not call `wait` in a tight loop.
+    /// True if this page of messages should end a `wait` call. Messages that the editor window has already received
+    /// twice do not end the call. Otherwise a model that never confirms its messages would call `wait` in a tight loop.
     pub fn is_woken_by(&self, page: &Page) -> bool {
         page.last_id().is_some_and(|id| id > self.given_twice)
     }
 
-    /// Notes that the window gets the messages up to `id`.
+    /// Records that the messages up to `id` are being delivered to the agent's editor window.
     pub fn give(&mut self, id: u64) {
         self.given_twice = self.given_twice.max(self.given_once.min(id));
         self.given_once = self.given_once.max(id);
@@ -76,7 +80,8 @@ impl Inbox {
 }
 
 impl Board {
-    /// Returns the agent's inbox as the window sees it.
+    /// Returns the agent's inbox for one running editor (`window`). The counters `given_once` and `given_twice` are
+    /// reset if they belong to another editor.
     pub fn inbox(&self, agent: &str, window: &str) -> Inbox {
         match self.inboxes.get(agent).map(|inbox| &inbox.value) {
             Some(inbox) if inbox.window == window => inbox.clone(),
@@ -85,13 +90,14 @@ impl Board {
         }
     }
 
-    /// Returns the highest id of a message that any window of the agent was given.
+    /// Returns the highest id of a message that was delivered to the agent, in any of its editor windows.
     pub fn given(&self, agent: &str) -> u64 {
         self.inboxes.get(agent).map_or(0, |inbox| inbox.value.given)
     }
 
-    /// Returns the oldest messages that the inbox has not confirmed. If the window got all of those twice, and they
-    /// leave no space for newer ones, returns the newer ones. Otherwise a model that never confirms would not see them.
+    /// Returns a page of the oldest messages that the agent has not confirmed. If that page is full and the agent's
+    /// editor has already received all of it twice, returns a page of newer messages instead. Otherwise an AI model
+    /// that never confirms messages would never see the newer ones.
     pub fn unconfirmed(&self, agent: &str, inbox: &Inbox) -> Page {
         let oldest = Page::of(self.letters_for(agent, inbox.confirmed), WAIT_MESSAGES);
         if !oldest.more || inbox.is_woken_by(&oldest) {
@@ -131,13 +137,15 @@ impl Board {
         self.inboxes.get(agent).map_or(0, |inbox| inbox.value.confirmed)
     }
 
-    /// Returns the two agents that lag most with broadcasts, each with the id up to which it needs none.
+    /// Returns the two agents that are furthest behind in confirming broadcasts. Each comes with a message id: the
+    /// agent needs no broadcast up to that id.
     fn slowest_readers(&self) -> Vec<(u64, &str)> {
         let agents = self.agents.iter();
         let mut readers: Vec<_> =
             agents.map(|(name, agent)| (self.confirmed(name).max(agent.create_revision), name.as_str())).collect();
         readers.sort_unstable();
-        // Two are enough, because only one of them can be a broadcast's sender.
+        // Callers need the slowest recipient of a broadcast. The slowest agent may be the broadcast's sender, so keep
+        // the second slowest too.
         readers.truncate(2);
         readers
     }
@@ -171,19 +179,21 @@ impl Board {
         Ok(())
     }
 
-    /// Returns old messages to delete along with the next new one.
+    /// Returns old messages that all their recipients have confirmed. They are deleted in the commit that stores the
+    /// next message.
     pub(super) fn forgettable(&self) -> Vec<&Letter> {
         let slowest_readers = self.slowest_readers();
         let old = self.letters.values().take((self.letters.len() + 1).saturating_sub(KEPT_MESSAGES));
         old.filter(|letter| self.is_confirmed_by_all(letter, &slowest_readers)).take(DELETIONS_PER_MESSAGE).collect()
     }
 
-    /// Returns the id of the message whose envelope has this name.
+    /// Returns the id of the message whose routing record (its envelope) is stored under `name`.
     pub fn letter_id(&self, name: &str) -> Option<u64> {
         self.letter_ids.get(name).copied()
     }
 
-    /// Plans to store a message. `origin` is its id in the linked meshwork that it comes from.
+    /// Adds the writes that store `message` to `transaction`. If the message comes from a linked meshwork, `origin` is
+    /// its id in that meshwork.
     pub fn store(&self, message: &Message, origin: Option<u64>, transaction: &mut Transaction) {
         let (name, body) = (random_id(), to_json(message));
         let (from, to) = (message.from.clone(), message.to[0].clone());

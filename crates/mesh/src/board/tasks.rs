@@ -1,4 +1,4 @@
-//! Derives the state and the order of tasks.
+//! Computes each task's present state from the stored records, and sorts tasks by priority and age.
 
 use std::cmp::Reverse;
 
@@ -9,7 +9,8 @@ use crate::records::{Assignment, TaskState};
 pub(crate) const MAX_ATTEMPTS: u32 = 3;
 
 impl Board {
-    /// Returns a task's present state. A claim holds only while its holder's `claims` record has the same value.
+    /// Returns a task's present state. A task counts as claimed only while the claim text stored with the task equals
+    /// the text in its holder's `claims` record.
     pub fn state_of(&self, assignment: &Assignment) -> TaskState {
         let claims = assignment.holder.as_ref().and_then(|holder| self.claims.get(holder));
         match assignment.state {

@@ -8,7 +8,8 @@ use crate::names;
 /// Largest number up to which a float represents every integer: 2 to the power of 53.
 const MAX_EXACT_FLOAT: f64 = 9_007_199_254_740_992.0;
 
-/// Schema of one argument. A keyword that is not checked here makes `tools.json` fail to parse.
+/// JSON Schema of one tool argument. Parsing `tools.json` fails if a schema uses a keyword that this type does not
+/// support.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct Argument {
@@ -33,7 +34,7 @@ enum Kind {
     Boolean,
 }
 
-/// Regular expressions for which a function exists.
+/// The regular expressions that an argument's schema may use. Each is checked by a hand-written function.
 #[derive(Deserialize)]
 enum Pattern {
     #[serde(rename = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$")]
@@ -41,7 +42,8 @@ enum Pattern {
 }
 
 impl Argument {
-    /// Returns the accepted value, or the problem as the rest of a sentence that begins with the argument's name.
+    /// Validates `value` and returns the accepted value. An error is a phrase such as "must be a string", meant to
+    /// follow the argument's name.
     pub(super) fn check(&self, value: Value) -> Result<Value, String> {
         match (&self.kind, &value) {
             (Kind::String, Value::String(text)) => self.check_text(text)?,

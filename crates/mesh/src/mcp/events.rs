@@ -1,4 +1,4 @@
-//! Answers a running call with plain JSON if it is quick, and otherwise with server-sent events.
+//! Sends the response to an MCP call: as plain JSON if the call finishes quickly, and otherwise as server-sent events.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -15,9 +15,10 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use crate::slots::next_slot;
 use crate::web::{self, Body};
 
-/// Time after a request's arrival at which the event stream begins. Clients are promised a start within a second.
+/// Time after a request's arrival for which the server waits to answer with plain JSON. If the call takes longer, the
+/// server begins an event stream. Clients are promised that a response starts within a second.
 const JSON_PATIENCE: Duration = Duration::from_millis(750);
-/// Time between two signs of life, which keep proxies and editors from ending a silent call.
+/// Time between two keep-alive messages, which keep proxies and editors from ending a call that has no answer yet.
 const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
 /// A comment in an event stream, which clients ignore.
 const COMMENT: &str = ": waiting\n\n";
@@ -45,16 +46,18 @@ impl RunningCall {
             return web::json(StatusCode::OK, &response);
         }
         let mut ticks = tokio::time::interval_at(next_slot(arrival + KEEP_ALIVE_PERIOD), KEEP_ALIVE_PERIOD);
-        // Unlike `Delay`, this keeps a late tick's successors in their slots.
+        // `next_slot` aligns this timer with other timers, so that they fire together. Unlike `Delay`, `Skip` keeps
+        // that alignment after a late tick.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let response = Some(FuturesUnordered::from_iter([self.response]));
         web::event_stream(Events { response, progress: self.progress, arrival, ticks, lowest_progress: None })
     }
 }
 
-/// Stream of signs of life that ends with the call's response.
+/// Stream of server-sent events for one call: periodic keep-alive or progress events, and finally the call's response.
 struct Events {
-    /// The call's response, until it is sent. `FuturesUnordered` polls the call only if the call itself was woken.
+    /// The call's response, until it is sent. The future is wrapped in `FuturesUnordered`, so that it is polled only
+    /// when its own waker fires, and not on every timer tick.
     response: Option<FuturesUnordered<BoxFuture<'static, Value>>>,
     progress: Option<Progress>,
     arrival: Instant,
@@ -102,7 +105,8 @@ mod tests {
 
     use super::*;
 
-    /// Responds to a call that takes this long, and returns the content type and each chunk with its second.
+    /// Responds to a call that takes `duration_ms`. Returns the response's content type, and each body chunk with the
+    /// number of seconds after which it arrived.
     async fn chunks(duration_ms: u64, progress: Option<Progress>) -> (String, Vec<(u64, String)>) {
         let arrival = Instant::now();
         let response = tokio::time::sleep(Duration::from_millis(duration_ms)).map(|()| json!("done")).boxed();

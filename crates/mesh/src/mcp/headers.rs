@@ -1,4 +1,5 @@
-//! Copies the slot, the window and the client's name out of the address and the headers of a request.
+//! Extracts the caller's details from a request's URL and headers: the meshwork and agent, the id of the editor window,
+//! and the client's name.
 
 use std::time::Duration;
 
@@ -22,13 +23,15 @@ const MAX_CALL_CHARS: usize = 64;
 const MAX_CLIENT_CHARS: usize = 64;
 /// Number of hexadecimal digits that `names::random_id` returns.
 const RANDOM_DIGITS: usize = 32;
-/// Default for `hold`: ten seconds below the shortest time limit that editors are known to have.
+/// Default for the parameter `hold`, the longest time that a call may wait. The value is ten seconds below the shortest
+/// call timeout of any known editor.
 const DEFAULT_HOLD: Duration = Duration::from_secs(50);
 const MAX_HOLD_SECONDS: u64 = 3600;
 
 /// Value of `Mcp-Session-Id`: random digits that name the window, a dot, and the client's name in base64.
 ///
-/// No gateway stores session ids. They need no signature, because a window's name counts only together with its key.
+/// No gateway stores session ids. An id needs no signature: the gateway identifies a window by its name together with
+/// the authenticated caller, so a guessed id is useless to another caller.
 pub(super) struct SessionId {
     window: String,
     client: Option<String>,
@@ -58,7 +61,8 @@ impl SessionId {
     }
 }
 
-/// Collects all that opens a session. `client_in_body` is the name that the JSON-RPC message gives its client.
+/// Collects the values needed to open a session from the request's URL, headers and session id. `client_in_body` is the
+/// client name given in the JSON-RPC message.
 pub(super) fn opening(
     request: &Parts,
     key: String,
@@ -81,7 +85,7 @@ pub(super) fn opening(
     })
 }
 
-/// Returns the value of `Conclave-Call`, by which a repeated call is recognized.
+/// Returns the value of the `Conclave-Call` header, an id that lets the gateway recognize a retry of a call.
 pub(super) fn call_id(request: &Parts) -> Result<Option<String>, Error> {
     visible_text(&request.headers, CALL, MAX_CALL_CHARS)
 }

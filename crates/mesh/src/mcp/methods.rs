@@ -18,7 +18,8 @@ const TOOL_LIST_TTL_MS: u64 = 300_000;
 pub(super) struct Context {
     pub protocol: Protocol,
     pub has_session_id: bool,
-    /// Value of the header `Conclave-Call`.
+    /// Value of the header `Conclave-Call`. All attempts of one tool call carry the same value, so that the call takes
+    /// effect only once.
     pub call_id: Option<String>,
 }
 
@@ -29,7 +30,8 @@ pub(super) enum Answer {
     Running(RunningCall),
 }
 
-/// Answers a message, or begins the call that answers it. An error is meant to become the HTTP response.
+/// Answers a JSON-RPC message, or starts the tool call that will produce the answer. The caller should send a returned
+/// error as the HTTP response.
 pub(super) async fn dispatch(session: &Session, context: Context, message: Message) -> Result<Answer, Error> {
     let (id, request) = match message {
         Message::Request(id, request) => (id, request),
@@ -58,11 +60,12 @@ pub(super) async fn dispatch(session: &Session, context: Context, message: Messa
             "supportedVersions": VERSIONS,
             "capabilities": capabilities(),
             "instructions": session.instructions(),
-            // The instructions name the agent's role, which its owner can change at any time.
+            // Forbid caching: the instructions name the agent's role, which the owner can change at any time.
             "ttlMs": 0,
             "cacheScope": "private",
         }),
-        // A client with a session id takes the status 404 for the end of its session, and would lose its window.
+        // Answer with HTTP 200 if the client has a session id. Such a client would read a 404 as the end of its MCP
+        // session, and would no longer be recognised as the editor that acts as the agent.
         _ if context.has_session_id => return Ok(refuse(&Fault::unknown_method(StatusCode::OK), &id)),
         _ => return Ok(refuse(&Fault::unknown_method(StatusCode::NOT_FOUND), &id)),
     };
@@ -109,7 +112,7 @@ fn response(protocol: Protocol, id: Value, mut result: Value) -> Value {
         result["resultType"] = "complete".into();
         result["_meta"] = json!({"io.modelcontextprotocol/serverInfo": server_description()});
     }
-    // `json!` would copy the result.
+    // Build the object without `json!`, which would copy `result`.
     Value::from_iter([("jsonrpc", "2.0".into()), ("id", id), ("result", result)])
 }
 

@@ -17,7 +17,7 @@ const NAME_HEADER: &str = "Mcp-Name";
 const VERSION_KEY: &str = "io.modelcontextprotocol/protocolVersion";
 const CAPABILITIES_KEY: &str = "io.modelcontextprotocol/clientCapabilities";
 
-/// A group of versions that this server treats alike.
+/// A group of MCP versions that this server treats alike.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Protocol {
     /// Versions up to 2025-11-25: the client begins with `initialize` and gets a session id.
@@ -26,13 +26,14 @@ pub(super) enum Protocol {
     PerRequest,
 }
 
-/// Returns the version with which `initialize` is answered: the requested one, or the newest that has a handshake.
+/// Returns the MCP version for the response to `initialize`. This is the requested version if the server supports it
+/// with the `initialize` handshake, and otherwise the newest such version.
 pub(super) fn negotiate(requested: Option<&str>) -> &'static str {
     let with_handshake = &VERSIONS[1..];
     with_handshake.iter().copied().find(|version| Some(*version) == requested).unwrap_or(with_handshake[0])
 }
 
-/// Returns the protocol that the version header names. Clients before 2025-06-18 send no such header.
+/// Returns the protocol that the version header names. Clients of MCP versions before 2025-06-18 send no such header.
 pub(super) fn of_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
     match single(headers, VERSION_HEADER)? {
         Some(PER_REQUEST_VERSION) => Ok(Protocol::PerRequest),
@@ -41,16 +42,18 @@ pub(super) fn of_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
     }
 }
 
-/// Returns the protocol of a message, if its version is served and its headers agree with its body.
+/// Returns the MCP protocol variant that a message uses. Fails if the message's version is not supported, or if its
+/// headers disagree with its body.
 pub(super) fn check(headers: &HeaderMap, message: &Message) -> Result<Protocol, Fault> {
     let (protocol, invocation) = match message {
         Message::Response => return of_header(headers),
         Message::Notification(invocation) => (of_header(headers)?, invocation),
-        // The body of `initialize` negotiates the version, so the version header does not count yet.
+        // An `initialize` request negotiates the protocol version in its body, so ignore the version header.
         Message::Request(_, invocation) if message.is_initialize() => (Protocol::Handshake, invocation),
         Message::Request(_, invocation) => (of_request(headers, invocation)?, invocation),
     };
-    // Proxies may route by these headers, so a header must be true even where it is optional.
+    // Proxies may route by the headers `Mcp-Method` and `Mcp-Name`. If a client sends one of them, it must therefore
+    // match the body, even where the header is optional.
     let required = protocol == Protocol::PerRequest && matches!(message, Message::Request(..));
     if single(headers, METHOD_HEADER)?.map_or(required, |sent| sent != invocation.method) {
         return Err(Fault::header_mismatch(METHOD_HEADER));

@@ -23,7 +23,8 @@ impl Arguments {
         self.text(name).ok_or_else(|| Error::invalid(name, "is missing"))
     }
 
-    /// Returns a text, and refuses it if it has more than `limit` bytes. A schema can only limit characters.
+    /// Returns the text argument `name`, and fails if it has more than `limit` bytes. The tool's JSON schema cannot
+    /// check this, because it counts characters and not bytes.
     pub fn bounded(&self, name: &str, limit: usize) -> Result<Option<&str>> {
         self.text(name).map(|text| check_length(Code::ValueTooLong, name, text, limit).map(|()| text)).transpose()
     }

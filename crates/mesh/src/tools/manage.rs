@@ -35,7 +35,8 @@ pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arg
     }
 }
 
-/// Creates the room and then its identity. If the gateway dies in between, a repeated call completes the work.
+/// Creates the meshwork's room, and then stores the `Identity` record in it. If the gateway dies in between, a repeated
+/// call completes the work.
 async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
     if !caller.covers(name) {
         return Err(Error::new(Code::Forbidden, "this key is limited to another room"));
@@ -59,13 +60,14 @@ async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
     Ok(fields(json!({"meshwork": name, "created": created, "next": format!("conclave mesh go AGENT --mesh {name}")})))
 }
 
-/// Plans to add an agent unless it exists. Returns true if it is new.
+/// Adds the creation of an agent to `transaction`, unless the agent exists. Returns true if the agent is new.
 pub(crate) fn plan_agent(board: &Board, name: &str, role: &str, transaction: &mut Transaction) -> Result<bool> {
     if board.agents.contains_key(name) {
         return Ok(false);
     }
     check_count("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
-    // The counter makes concurrent additions conflict, so that they cannot pass the limit together.
+    // Setting the counter requires that it is unchanged, so only one of two concurrent additions commits. Otherwise
+    // both could pass the check above and together exceed the limit.
     board.set_counter("agents", board.agents.len() as u64 + 1, transaction);
     transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
     Ok(true)
@@ -101,7 +103,8 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
     Ok(meshwork.change(attempt).await?.0)
 }
 
-/// Plans a notice to an agent that was edited, unless its inbox is full.
+/// Adds a message to `transaction` that tells the agent that its role or launch prompt has changed. Does nothing if the
+/// agent's inbox is full.
 fn notify_of_edit(board: &Board, agent: &str, transaction: &mut Transaction) {
     if board.check_space_for(agent).is_ok() {
         let text = "Your role or launch prompt has changed. Read them with meshcode_whoami.".to_owned();

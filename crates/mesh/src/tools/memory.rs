@@ -10,7 +10,7 @@ use crate::records::key;
 use crate::room::Stored;
 use crate::transaction::Transaction;
 
-/// Plans to write a note of `agent`.
+/// Adds the write of one of `agent`'s private notes to `transaction`.
 pub(super) async fn remember(
     actor: &Actor,
     agent: &str,
@@ -47,7 +47,8 @@ pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &m
     Ok(fields(json!({"found": found})))
 }
 
-/// Makes the transaction depend on the present revision of a note. Returns the note's key, and whether it exists.
+/// Adds to the transaction the condition that an agent's note still has its present revision. Returns the note's key,
+/// and whether the note exists.
 async fn require_note(
     actor: &Actor,
     agent: &str,
@@ -68,7 +69,7 @@ pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answe
     }
     let entries = room.list(&prefix, false, MAX_NOTES as usize).await?;
     let (mut memories, mut omitted) = (Map::new(), Vec::new());
-    // Every key is in the answer, with or without its value.
+    // Count the bytes of all keys first, because the answer lists every key even if its value does not fit.
     let mut bytes: usize = entries.iter().map(|entry| entry.key.len()).sum();
     for entry in &entries {
         match Stored::<String>::decode(entry).filter(|_| bytes + entry.value.len() <= MAX_LIST_BYTES) {

@@ -20,13 +20,15 @@ pub(crate) const DEFAULT_READ_LIMIT: u64 = 20;
 /// Time for which a sender waits until its message has reached a linked meshwork.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Splits a recipient into the name of another meshwork, if it has one, and the agent.
+/// Splits a recipient, `AGENT` or `MESHWORK/AGENT`, into meshwork and agent. The meshwork is `None` if it is omitted or
+/// is the sender's own.
 fn split_recipient<'a>(actor: &Actor, to: &'a str) -> (Option<&'a str>, &'a str) {
     let Some((meshwork, agent)) = to.split_once('/') else { return (None, to) };
     (Some(meshwork).filter(|meshwork| *meshwork != actor.meshwork.name()), agent)
 }
 
-/// Plans to send a message. The answer lacks the message's id.
+/// Adds the writes that send a message to `transaction`, and returns the tool's answer. The answer does not contain the
+/// message's id yet.
 pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (to, text) = (arguments.required("to")?, arguments.required("text")?);
     check_length(Code::MessageTooLong, "text", text, MAX_TEXT_BYTES)?;
@@ -58,7 +60,8 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
     })
 }
 
-/// Delivers a message that was just sent to a linked meshwork. If that fails, the other meshwork fetches it later.
+/// If the message just sent is addressed to a linked meshwork (another team of agents), delivers it there. If the
+/// delivery fails, the linked meshwork fetches the message later.
 pub(super) async fn forward(actor: &Actor, arguments: &Arguments) {
     let (Some(name), _) = split_recipient(actor, arguments.text("to").unwrap_or_default()) else { return };
     let own = &actor.meshwork;
@@ -81,11 +84,13 @@ pub(super) async fn read(actor: &Actor, arguments: &Arguments) -> Result<Answer>
     Ok(fields(json!({"messages": load(&actor.meshwork, &page, 0).await?, "before": before})))
 }
 
-/// Reads the messages of a page. Those with an id up to `given` are marked `again`.
+/// Reads the messages of a page. Messages with an id up to `given` were delivered to the agent before, and get the
+/// field `again: true`.
 pub(crate) async fn load(meshwork: &Meshwork, page: &Page, given: u64) -> Result<Vec<Answer>> {
     let keys: Vec<_> = page.letters.iter().map(|letter| key::message(&letter.name)).collect();
     let messages = try_join_all(keys.iter().map(|key| meshwork.room.get::<Message>(key))).await?;
-    // A message is absent if a sender has just deleted it as too old.
+    // Skip missing messages. Sending a message also deletes old ones, so a concurrent send may just have deleted a
+    // message of this page.
     let found = page.letters.iter().zip(messages).filter_map(|(letter, message)| {
         let message = message?;
         let again = (letter.id <= given).then_some(true);

@@ -11,7 +11,7 @@ use crate::records::key;
 use crate::room::format_time;
 use crate::transaction::Transaction;
 
-/// Name of the counter of entries.
+/// Name of the counter that holds the number of scratchpad entries.
 const COUNTER: &str = "pad";
 
 pub(super) async fn get(actor: &Actor, arguments: &Arguments) -> Result<Answer> {

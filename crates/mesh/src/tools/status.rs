@@ -16,7 +16,7 @@ use crate::records::key;
 use crate::room::format_time;
 use crate::transaction::Transaction;
 
-/// Time after its last call for which an agent counts as working.
+/// An agent counts as working for this long after its last call.
 const WORKING_FOR: Duration = Duration::from_secs(10 * 60);
 /// Size of an agent's row on the status board without its role and report, if names are short.
 const ROW_BYTES: usize = 160;
@@ -51,7 +51,8 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
 /// Returns the status board. `you` is the agent that asks.
 pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: bool) -> Result<Answer> {
     let (mut agents, links) = meshwork.read(|board| {
-        // In a large team, roles and reports are shortened so that every agent has its row.
+        // In a large team, shorten each agent's role and status report, so that the rows of all agents fit into the
+        // answer.
         let text_bytes = (MAX_LIST_BYTES / board.agents.len().max(1)).saturating_sub(ROW_BYTES) / 2;
         let agents: Vec<_> = board.agents.keys().map(|name| row(board, name, you, text_bytes)).collect();
         let links: Vec<_> = board.links.keys().filter(|_| !is_guest).cloned().collect();
@@ -66,7 +67,7 @@ pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: boo
     Ok(fields(json!({"meshwork": meshwork.name(), "agents": agents, "links": links, "more": more})))
 }
 
-/// Returns `linked` if the target wants the link too, and otherwise `pending`.
+/// Returns `linked` if the meshwork `target` has also requested a link to this meshwork, and otherwise `pending`.
 pub(super) async fn link_state(meshwork: &Meshwork, target: &str) -> Result<&'static str> {
     let id = meshwork.identity()?.id;
     match meshwork.room.sibling(target).get::<String>(&key::link(meshwork.name())).await {

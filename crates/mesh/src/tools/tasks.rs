@@ -110,7 +110,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
     })
 }
 
-/// Plans the tool `done`.
+/// Handles the tool `done`, with which an agent reports on its work. Adds the tool's writes to `transaction`.
 pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let Actor { meshwork, agent, .. } = actor;
     let (report, id) = (arguments.required("report")?, arguments.text("task"));
@@ -126,7 +126,8 @@ pub(super) async fn report(actor: &Actor, arguments: &Arguments, transaction: &m
         };
         let was_mine = task.assignment.holder.as_ref() == Some(agent);
         let show = |task: &Task, state| meshwork.read(|board| show(board, task, state));
-        // A repeated call finds the state that the first call wrote.
+        // If this call is a retry, the task already has the state that the first call wrote. Return success without
+        // writing.
         if was_mine && next != TaskState::Claimed && task.assignment.state == next && task.assignment.claim.is_none() {
             return Ok(fields(json!({"task": show(&task, state)})));
         }

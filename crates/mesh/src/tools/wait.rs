@@ -1,7 +1,7 @@
 //! Implements `wait`: confirms earlier messages, and blocks until there are new ones.
 //!
-//! Only a later wait confirms a message, so it does not matter how a wait ends or whether its answer arrives. While
-//! blocked, a wait holds no stream and no task of its own.
+//! The messages that a `wait` returns stay unconfirmed until a later `wait`. No message is therefore lost if a `wait`
+//! is interrupted or its answer does not arrive. While blocked, a `wait` has no stream and no Tokio task of its own.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,24 +20,26 @@ use crate::records::{Wait, key};
 use crate::room::revision_of;
 use crate::transaction::Transaction;
 
-/// Time by which the record of a wait outlives the wait, if its gateway dies.
+/// Time for which the stored record of a `wait` call remains after the call's deadline, if the gateway dies before it
+/// deletes the record.
 const RECORD_GRACE: Duration = Duration::from_secs(30);
 
-/// The reason for which a blocked wait goes on.
+/// The reason why a waiting call was woken.
 enum Woken {
-    /// There are messages, or the time is over.
+    /// The wait can be answered, because messages have arrived or its time is over.
     ToAnswer,
-    /// A newer wait has begun, or the client cancelled this one.
+    /// The agent has begun a newer `wait` call, or the client cancelled this call.
     Superseded,
-    /// The gateway stops, the window's lease has ended, or the key could not be checked. The client should call again.
+    /// The gateway is stopping, the editor window's lease on the agent has ended, or the caller's key could not be
+    /// checked. The client should call again.
     Interrupted,
 }
 
-/// One call of `wait`. Dropping it removes its record.
+/// One call of `wait`. Dropping this value deletes the call's `Wait` record from the room.
 struct Waiting {
     actor: Arc<Actor>,
     record: Wait,
-    /// True while the room may hold `record`.
+    /// True while `record` may be stored in the room's state.
     is_recorded: bool,
 }
 
@@ -48,7 +50,8 @@ pub(crate) async fn wait(
     request: String,
 ) -> Result<Answer> {
     let after = after.unwrap_or(0);
-    // The revision is 0 only for the moment in which the mirror reloads.
+    // Refuse an `after` above the revision of the gateway's copy of the board. Skip the check at revision 0, which the
+    // copy has only while it reloads.
     if (1..after).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
@@ -83,14 +86,16 @@ impl Waiting {
         board.waits.get(&self.actor.agent).is_some_and(|wait| wait.value.id == self.record.id)
     }
 
-    /// Confirms the messages up to `after`. Answers if there are messages or `duration` is zero. Otherwise stores the
-    /// wait's record and returns `None`. Either way, an older wait of the agent ends.
+    /// Marks the agent's messages up to id `after` as confirmed. Returns an answer if there are messages to deliver or
+    /// `duration` is zero. Otherwise stores a record that the agent is waiting, and returns `None`. Either way, an
+    /// older `wait` call of the agent ends.
     async fn answer_or_record(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
         let meshwork = &self.actor.meshwork;
         let attempt = || self.plan(after, duration, false);
         let (answer, committed) = meshwork.change(attempt).await?;
         if answer.is_none() {
-            // `block` must not mistake a lagging board for a newer wait.
+            // Wait until the board has the record of this wait. Without that record, `block` would conclude that a
+            // newer wait has replaced this one.
             meshwork.mirror.catch_up(committed.board_revision, &meshwork.room).await?;
         }
         Ok(answer)
@@ -102,8 +107,8 @@ impl Waiting {
         Ok(answer.unwrap_or_else(|| self.empty_answer(true)))
     }
 
-    /// Plans the first or the last commit of a wait. Returns no answer if the wait must block, or if it has blocked
-    /// and is no longer the agent's newest.
+    /// Builds the commit that a `wait` call makes before it blocks, or after it has blocked (`has_blocked`). Returns no
+    /// answer if the call must block, or if it has blocked and is no longer the agent's newest `wait` call.
     async fn plan(&self, after: u64, duration: Duration, has_blocked: bool) -> Result<(Transaction, Option<Answer>)> {
         let Actor { meshwork, agent, .. } = &*self.actor;
         let mut transaction = Transaction::default();
@@ -188,14 +193,15 @@ impl Waiting {
 impl Drop for Waiting {
     fn drop(&mut self) {
         self.actor.seat.waits.fetch_sub(1, Ordering::Relaxed);
-        // After a gateway's stop, the agent's next wait replaces the record.
+        // Do not delete the wait's record while the gateway is stopping. The agent's next wait replaces that record.
         if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {
             return;
         }
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let (room, key) = (self.actor.meshwork.room.clone(), key::wait(&self.actor.agent));
         let id = std::mem::take(&mut self.record.id);
-        // A record that stays only makes the status board show "waiting" for too long.
+        // Delete the record of this wait, and ignore failures. A leftover record only makes the status board show
+        // "waiting" for too long.
         runtime.spawn(async move {
             let wait = room.get::<Wait>(&key).await.ok()?.filter(|wait| wait.value.id == id)?;
             let mut transaction = Transaction::default();

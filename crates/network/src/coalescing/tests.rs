@@ -35,7 +35,7 @@ async fn http2_connection() -> Coalescing<Socket> {
     connection
 }
 
-/// Does what an HTTP/2 connection does when it is woken.
+/// Lets other tasks run and then flushes, as the task of an HTTP/2 connection does when it is woken.
 async fn flush_after_other_tasks(connection: &mut Coalescing<Socket>) {
     tokio::task::yield_now().await;
     connection.flush().await.unwrap();

@@ -60,7 +60,7 @@ pub fn merged(mut object: Value, changes: Value) -> Value {
     object
 }
 
-/// Moves the monotonic clock. The clock runs at all other times, because the tests use real sockets.
+/// Advances Tokio's clock by `by`. Pauses the clock only during this call, because the tests use real sockets.
 pub async fn advance_clock(by: Duration) {
     tokio::time::pause();
     tokio::time::advance(by).await;

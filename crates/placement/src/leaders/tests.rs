@@ -53,7 +53,8 @@ fn count(input: &LeaderInput, node: u8) -> usize {
 fn small_differences_cause_no_transfer() {
     for counts in [&[45, 40, 43][..], &[2, 1, 1], &[1, 0, 0], &[5], &[]] {
         for load in [0, 19, 100, 10_000, u64::MAX] {
-            // Two equally busy shards against one cannot be improved either.
+            // High load changes nothing. If one node leads two equally busy shards and the other nodes lead one each, a
+            // transfer would only move the imbalance.
             assert_eq!(plan_leader_transfers(&cluster(counts, load), 8), [], "{counts:?} at load {load}");
         }
     }
@@ -149,8 +150,9 @@ proptest! {
         }
     }
 
-    /// A fluctuation can trigger a transfer that was close to a limit, and that transfer can enable a few more. A shard
-    /// that bounces would move in many of the rounds.
+    /// A few leader transfers per shard are allowed: a fluctuation can push a load just over a threshold, and the
+    /// resulting transfer can enable a few more. A shard whose leadership bounces between nodes would move in many of
+    /// the rounds.
     #[test]
     fn no_shard_bounces_when_loads_fluctuate_by_a_tenth(mut input in any_cluster(), seed in any::<u64>()) {
         settle(&mut input, 8);

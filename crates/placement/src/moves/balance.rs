@@ -7,7 +7,8 @@ use conclave_types::ShardId;
 
 use super::layout::{Layout, Step, fullness};
 
-/// Two nodes are balanced if their fullness differs by at most this percentage of the mean.
+/// Two nodes are balanced if their numbers of replicas per unit of weight differ by at most this percentage of the
+/// cluster's mean.
 const TOLERANCE_PERCENT: u64 = 5;
 
 pub(super) fn balance(layout: &mut Layout) {
@@ -23,17 +24,19 @@ pub(super) fn balance(layout: &mut Layout) {
 struct Balancer<'a> {
     layout: &'a mut Layout,
     up: Vec<usize>,
-    /// The largest accepted difference in fullness.
+    /// Largest difference in fullness (replicas per unit of weight) at which two nodes still count as balanced.
     tolerance: u64,
-    /// For each node, the fewest replicas that it can have if the caller executes only some moves for balance.
+    /// For each node, the fewest replicas that it can end up with if the caller executes only some of the planned
+    /// balancing moves.
     fewest: Vec<u64>,
-    /// For each node, the most replicas that it can have if the caller executes only some moves for balance.
+    /// For each node, its number of replicas if the caller executes only the balancing moves to that node, and none
+    /// away from it.
     most: Vec<u64>,
 }
 
 impl Balancer<'_> {
-    /// Plans moves until the candidates are used up. Returns true if it planned any: a move can enable other moves,
-    /// which only a new list of candidates contains.
+    /// Plans moves from one list of candidates until the list is used up. Returns true if it planned any move. The
+    /// caller must then call it again, because the planned moves may have made further moves possible.
     fn sweep(&mut self) -> bool {
         let mut candidates = None;
         let mut has_planned = false;
@@ -78,7 +81,8 @@ impl Balancer<'_> {
     fn may_move(&self, shard: ShardId, from: usize, to: usize) -> bool {
         let layout = &*self.layout;
         let holders = layout.holders(shard);
-        // The caller may execute a shard's first move at once, so that move must not rely on moves of other shards.
+        // The caller may execute a shard's first move before the planned moves of other shards. That move must
+        // therefore improve the balance whether or not those other moves happen.
         let is_safe = layout.has_moved(shard) || self.improves((from, self.fewest[from]), (to, self.most[to]));
         is_safe
             && holders.contains(&from)
@@ -92,7 +96,7 @@ fn keeps_zone_spread(layout: &Layout, shard: ShardId, from: usize, to_zone: usiz
     from_zone == to_zone || layout.replicas_in_zone(shard, to_zone) < layout.replicas_in_zone(shard, from_zone)
 }
 
-/// Shards with their ring distance to the receiving node, the nearest first.
+/// Shards with their distance on the hash ring to the node that would receive a replica, the nearest first.
 type Queue = BinaryHeap<Reverse<(u64, ShardId)>>;
 
 /// Caches the shards that could move between two nodes, so that a sweep examines each shard once per pair of nodes.
@@ -100,10 +104,12 @@ type Queue = BinaryHeap<Reverse<(u64, ShardId)>>;
 struct Candidates {
     /// For each node, the shards that it holds.
     held: Vec<Vec<ShardId>>,
-    /// For each giving node and receiving zone, the shards whose spread over zones allows the move. Zones of different
-    /// sizes stay unbalanced for good, and this list rules out all nodes of a zone at once.
+    /// For each source node and target zone, the shards that can move there without worsening their spread over zones.
+    /// If zones differ in size, their nodes stay unbalanced, so the planner keeps looking for moves between them. An
+    /// empty list rules out all nodes of the target zone at once.
     to_zone: Vec<Vec<Option<Vec<ShardId>>>>,
-    /// For each giving node and receiving node, the shards that have not been tried.
+    /// For each pair of source node and target node, the shards that the planner has not yet tried to move between
+    /// them.
     to_node: Vec<Vec<Option<Queue>>>,
 }
 

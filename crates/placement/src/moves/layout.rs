@@ -31,7 +31,8 @@ pub(super) struct Node {
     pub(super) replicas: u64,
     /// Number of replicas before the first move.
     pub(super) initial_replicas: u64,
-    /// Computed on first use, because a balanced cluster needs no ring.
+    /// The node's points on the hash ring. Computed on first use, because planning for a balanced cluster does not need
+    /// them.
     points: OnceCell<NodePoints>,
 }
 
@@ -60,8 +61,8 @@ impl Node {
     }
 }
 
-/// Returns replicas per unit of weight, with 32 binary places. That is enough to compare two nodes exactly, because a
-/// node's weight has 16 bits.
+/// Returns replicas per unit of weight, as a fixed-point number with 32 fractional bits. That is enough to compare two
+/// nodes exactly, because a node's weight has 16 bits.
 pub(super) fn fullness(replicas: u64, weight: u64) -> u64 {
     (replicas << 32) / weight.max(1)
 }

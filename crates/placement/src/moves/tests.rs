@@ -15,14 +15,16 @@ fn up(number: u8, zone: &str) -> PlanNode {
     PlanNode { node: uuid(number), zone: zone.into(), weight: 1, state: NodeState::Up }
 }
 
-/// Builds a cluster with one node for each entry of `zones`, and with the given holders for each shard.
+/// Builds a cluster with one node for each entry of `zones`. Each entry of `shards` lists the nodes that hold a replica
+/// of that shard.
 fn cluster(zones: &[&str], shards: &[&[u8]]) -> MoveInput {
     let nodes = (0..).zip(zones).map(|(number, zone)| up(number, zone)).collect();
     let shards = shards.iter().map(|holders| holders.iter().copied().map(uuid).collect()).collect();
     MoveInput { nodes, replication: 3, shards }
 }
 
-/// Builds a cluster as it is founded: by [`plan`], followed by all moves.
+/// Builds a newly founded cluster: places the replicas with [`plan`], and then carries out the moves that the move
+/// planner proposes.
 fn founded(zones: &[&str], shard_count: u16) -> MoveInput {
     let mut input = cluster(zones, &[]);
     let plan = plan(&PlanInput { nodes: input.nodes.clone(), shard_count, replication: 3, current: Vec::new() });
@@ -64,7 +66,7 @@ fn counts(input: &MoveInput) -> Vec<usize> {
     input.nodes.iter().map(|node| held_by(input, node.node)).collect()
 }
 
-/// Returns the plan as the numbers of the giving and the receiving node of each move.
+/// Plans the moves, and returns the numbers of each move's source node and destination node.
 fn steps(input: &MoveInput) -> Vec<(Option<u8>, Option<u8>)> {
     let number = |node: NodeUuid| node.0[0];
     plan_moves(input).iter().map(|planned| (planned.from.map(number), planned.to.map(number))).collect()

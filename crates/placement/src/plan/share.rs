@@ -41,8 +41,8 @@ mod tests {
 
     #[test]
     fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
-        // The node of weight 10 is capped at 100 of the 300 replicas. The other three nodes share 200 replicas, so each
-        // may hold 200 / 3 * 1.15, rounded up to 77.
+        // The node of weight 10 is capped at 100 of the 300 replicas. The other three nodes share 200 replicas. Each
+        // may exceed its fair share by 15%, so it may hold 200 / 3 * 1.15, rounded up to 77.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);
     }
 

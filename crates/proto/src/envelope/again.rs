@@ -57,10 +57,11 @@ pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
         }
         Ok(number)
     };
-    // Cap the sum at `u32::MAX`, because `Subscribe.credit` is a 32-bit field. The cap is harmless, because a consumer
-    // may hold far fewer deliveries than that.
+    // Cap the sum at `u32::MAX`, because `Subscribe.credit` is a 32-bit field. The cap is harmless, because the limit
+    // on a consumer's deliveries is far lower.
     let events = number(subscribe, CREDIT)?.saturating_add(number(credit, CREDIT_EVENTS)?).min(u32::MAX.into());
-    // Replace the old `credit` field instead of appending a new one, so that the frame does not grow with every call.
+    // Replace the old `credit` field instead of appending a new one, so that the frame does not grow each time credit
+    // is added.
     let mut changed = Vec::with_capacity(subscribe.len() + key_len(CREDIT) + encoded_len_varint(events));
     let mut fields = Fields::of(subscribe);
     let mut from = 0;

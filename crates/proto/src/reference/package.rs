@@ -22,7 +22,7 @@ const MESSAGE_ENUM: i32 = 4;
 const ENUM_VALUE: i32 = 2;
 const SERVICE_METHOD: i32 = 2;
 
-/// Everything that the package declares.
+/// All services, messages and enums that the protobuf package declares.
 pub struct Package {
     /// Services, ordered by file and then by declaration.
     pub services: Vec<Service>,

@@ -1,4 +1,4 @@
-//! Ends a replica's calls to openraft before openraft's core task is stopped.
+//! Ends a replica's pending calls to openraft before openraft's core task is stopped.
 //!
 //! openraft logs an error for each call that finds the core task stopped, even after an orderly shutdown. The call's
 //! own future writes that log line, so the line is avoided if the future is never polled again.
@@ -38,7 +38,8 @@ impl CallGate {
             }
             let polled = call.as_mut().poll(context);
             if polled.is_pending() {
-                // Only registers the waker. `close` cannot notify while the flag is locked for reading.
+                // Poll `closed` only to register the waker. It cannot be ready, because `close` needs the write lock on
+                // `is_closed`, and this code holds the read lock.
                 let _ = closed.as_mut().poll(context);
             }
             polled

@@ -39,7 +39,7 @@ pub enum InitializeGroupError {
     /// The group has members already; nothing was changed.
     #[error("the group is initialized already")]
     AlreadyInitialized,
-    /// This replica is not among the members, or the set is empty.
+    /// The given set of members is empty, or does not include this replica.
     #[error("the members are not acceptable: {0}")]
     Members(String),
     #[error("the replica has stopped")]

@@ -1,8 +1,9 @@
 //! Elects a new leader without waiting for the leader's lease, once the leader's process is known to have ended.
 //!
-//! A follower that has such evidence from the transport waives the lease that it granted, and asks for pre-votes.
-//! Followers without evidence of their own still refuse, so an election starts only if a majority has lost the leader.
-//! The lease only protects a healthy leader from needless elections: neither reads nor writes rely on it.
+//! When the transport tells a follower that the leader's process has ended, the follower ignores the leader's lease and
+//! asks for pre-votes. Followers whose own transport has not reported this still refuse pre-votes. An election
+//! therefore starts only if a majority has lost the leader. The lease only protects a healthy leader from needless
+//! elections: neither reads nor writes rely on it.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -26,7 +27,7 @@ const TURNS_PER_HEARTBEAT: u32 = 10;
 /// doubles each time. With the default timeouts, the last attempt comes just after the other followers' leases end.
 const ATTEMPTS: u32 = 5;
 
-/// Watches the process of one replica's leader.
+/// Lets a follower detect that its leader's process has ended, and start an election early.
 pub(crate) struct Failover {
     pub(crate) group: GroupId,
     pub(crate) replica: ReplicaId,
@@ -37,13 +38,13 @@ pub(crate) struct Failover {
     pub(crate) waiver: Mutex<Option<LeaseWaiver>>,
 }
 
-/// Record of the last lease that this replica waived.
+/// Record of the last leader lease that this replica stopped honouring because the leader's process had ended.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaseWaiver {
     /// The vote of the leader that held the lease.
     vote: Vote,
     at: Instant,
-    /// True if this replica has granted another follower's pre-vote since then.
+    /// True if this replica has granted another follower's pre-vote since it waived the lease.
     has_granted_pre_vote: bool,
 }
 
@@ -72,12 +73,14 @@ impl Failover {
         }
     }
 
-    /// True if this replica waived the lease of the leader with `vote`, but that leader is still calling. openraft
-    /// never renews a waived lease, so the caller must refuse pre-votes in openraft's place.
+    /// True if this replica stopped honouring (waived) the lease of the leader with `vote`, but still receives calls
+    /// from that leader. openraft never renews a waived lease, and so would grant pre-votes against this live leader.
+    /// The caller must refuse those pre-votes itself.
     pub(crate) fn is_waived_leader_alive(&self, vote: Vote) -> bool {
         let Some(waiver) = self.waiver.lock().filter(|waiver| waiver.vote == vote) else { return false };
         let options = &self.node.options;
-        // The last calls of a dead leader may finish shortly after the waiver, and must not count.
+        // A dead leader's last calls may still finish shortly after this replica waived the leader's lease. Those calls
+        // do not show that the leader is alive, so ignore one heartbeat interval.
         let counts_from = waiver.at + options.heartbeat_interval;
         self.heard.at().is_some_and(|at| at > counts_from && at.elapsed() < options.election_timeout_max)
     }
@@ -89,13 +92,14 @@ impl Failover {
         }
     }
 
-    /// Waives the lease of the leader with `vote`, and asks for pre-votes until an election starts.
+    /// Stops honouring the lease of the leader that `vote` identifies, and asks for pre-votes until an election starts.
     async fn replace_leader(&self, vote: Vote) {
         let leader = vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
         *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
         // A leadership transfer to another replica is openraft's only way to end a lease early, and has no other effect
-        // on this replica. openraft ignores the request if the vote has changed. An error means that the replica stops.
+        // on this replica. openraft ignores the request if the vote has changed. An error can be ignored, because it
+        // means that this replica is stopping.
         let _ = self.gate.run(self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None))).await;
 
         let followers: Vec<u64> = {

@@ -28,9 +28,10 @@ impl Group {
 
     /// Transfers leadership like [`Self::transfer_leader`], to one of `targets`.
     ///
-    /// Fails with [`LeadershipTransferError::NoTarget`] at once, without holding back proposals, unless a target is a
-    /// voter that answered recently and is close to the end of the log. If no target then has the whole log within the
-    /// longest election timeout, the call fails with the same error, and this replica accepts proposals again.
+    /// At least one target must be a voter that answered recently and is close to the end of the log. Otherwise the
+    /// call fails at once with [`LeadershipTransferError::NoTarget`], and proposals are never paused. During the
+    /// transfer, proposals are paused until a target has the whole log. If no target gets there within the longest
+    /// election timeout, the call fails with the same error, and this replica accepts proposals again.
     pub async fn transfer_leader_to(
         &self,
         targets: &BTreeSet<ReplicaId>,

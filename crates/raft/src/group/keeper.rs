@@ -30,8 +30,8 @@ use crate::log_scrub::LogScrub;
 use crate::stored_log::index_after;
 use crate::types::Raft;
 
-/// Interval for checking whether the store is damaged. Incoming and outgoing calls are rejected at once, without
-/// waiting for this check.
+/// Interval for checking whether the store is damaged. A replica with a damaged store rejects incoming and outgoing
+/// calls at once, without waiting for this check.
 const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of batches into which a node splits its groups' heartbeats in each interval. Heartbeats to the same peer in
@@ -234,8 +234,8 @@ impl Keeper {
     /// On a leader, updates the fully replicated index: every replica has all log entries before this index. Followers
     /// receive the index with the next append.
     ///
-    /// The index never exceeds the commit index. A later leader may still replace an uncommitted entry, and the
-    /// replicas would not have the replacement.
+    /// The index never exceeds the commit index, even if all replicas hold later entries. A later leader could replace
+    /// such an uncommitted entry, and not every replica would then hold the new entry at that index.
     fn update_fully_replicated_index(&self) {
         if self.state.led_since.is_none() {
             return;

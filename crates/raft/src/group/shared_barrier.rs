@@ -21,12 +21,14 @@ pub(crate) struct SharedBarrier {
 
 struct Round {
     has_started: Arc<AtomicBool>,
-    /// Weak, so that the confirmation is dropped with the last read that waits for it.
+    /// The pending confirmation of leadership. The reference is weak, so the confirmation is dropped once no read waits
+    /// for it.
     confirmation: WeakShared<Confirmation>,
 }
 
 impl SharedBarrier {
-    /// Waits for a confirmation that starts after this call. Calls `confirm` only if no such confirmation is planned.
+    /// Waits for a confirmation of leadership that starts after this call. Shares a confirmation that is scheduled but
+    /// has not started yet. If there is none, calls `confirm` to create one.
     pub fn wait<F>(&self, confirm: impl FnOnce() -> F) -> Shared<Confirmation>
     where
         F: Future<Output = Result<(), ReadBarrierError>> + Send + 'static,
@@ -39,13 +41,15 @@ impl SharedBarrier {
         let has_started = Arc::new(AtomicBool::new(false));
         let (starts, confirm) = (has_started.clone(), confirm());
         let confirmation = async move {
-            // Awaiting the running confirmation also polls it, so it ends even if its own reads are not polled.
+            // Wait for the leadership confirmation that is still running. Awaiting that shared future also drives it,
+            // so it finishes even if the reads that started it are no longer polled.
             let previous = match running.filter(|running| running.peek().is_none()) {
                 Some(running) => running.await,
                 None => Ok(()),
             };
             starts.store(true, Ordering::SeqCst);
-            // Without a quorum, a second attempt would only double the time until these reads fail.
+            // If the previous confirmation found no quorum, fail these reads with the same error. A second attempt
+            // would only double the time until they fail.
             if previous == Err(ReadBarrierError::NoQuorum) { previous } else { confirm.await }
         };
         let confirmation = confirmation.boxed().shared();
@@ -62,7 +66,8 @@ mod tests {
 
     type Answer = oneshot::Sender<Result<(), ReadBarrierError>>;
 
-    /// Starts a read. Returns it, and the sender that ends its confirmation if the read planned a new one.
+    /// Starts a read and returns its future. If the read scheduled a new leadership confirmation, also returns the
+    /// sender with which the test completes that confirmation.
     fn read(barrier: &SharedBarrier) -> (Shared<Confirmation>, Option<Answer>) {
         let mut answer = None;
         let read = barrier.wait(|| {

@@ -146,8 +146,8 @@ impl Incoming {
         self.present.remove(&group);
     }
 
-    /// True if this node has no room for `transfer`. An active transfer to the same group does not count, because the
-    /// new transfer replaces the active one.
+    /// True if this node already receives the maximum number of snapshots, and so cannot accept `transfer`. An active
+    /// transfer to the same group does not count, because the new transfer replaces the active one.
     pub(crate) fn is_full_for(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         let others = self.present.iter().filter(|(group, _)| **group != transfer.group);
         others.filter(|(_, other)| !other.is_idle(now, idle_limit)).count() >= MAX_SNAPSHOT_RECEIVES

@@ -13,7 +13,8 @@ fn long_lease_options() -> RaftOptions {
     RaftOptions { election_timeout_min: LEASE / 2, election_timeout_max: LEASE, ..RaftOptions::default() }
 }
 
-/// Returns the leader of `GROUP` and its followers, once each follower has applied an entry and watches the leader.
+/// Returns the leader of `GROUP` and its followers. First waits until each follower has applied an entry and is
+/// watching for the leader's process to end.
 async fn settled_roles(cluster: &Cluster) -> (u64, Vec<u64>) {
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
@@ -79,7 +80,8 @@ async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_has_evid
     let mut cluster = Cluster::start(3, RaftOptions::default()).await;
     let (leader, followers) = settled_roles(&cluster).await;
     cluster.kill(leader).await;
-    // The other follower behaves like version 0.1.0, which never waives a lease.
+    // Tell only one follower that the leader's process has ended. The other follower thus waits for the leader's lease
+    // to expire, as version 0.1.0 always does.
     cluster.network.report_gone(followers[0], leader);
     cluster.propose("afterwards").await;
     assert!(followers.contains(&cluster.leader().await.0));
@@ -95,7 +97,8 @@ async fn wrong_evidence_at_one_follower_deposes_the_leader_neither_at_once_nor_l
     cluster.until("the misled follower asks both peers", || cluster.network.calls(PRE_VOTE) >= asked + 2).await;
     cluster.until("it gives up and watches again", || cluster.network.watchers(followers[0], leader) > 0).await;
 
-    // The other follower now loses the leader. The misled follower must refuse, although it has waived the lease.
+    // Now the second follower stops hearing from the leader, and asks for pre-votes. The first follower was wrongly
+    // told that the leader is gone, and has waived the leader's lease. It must still refuse the pre-votes.
     let asked = cluster.network.calls(PRE_VOTE);
     drop_appends_to(&cluster, followers[1]);
     cluster.until("the other follower asks twice", || cluster.network.calls(PRE_VOTE) >= asked + 4).await;

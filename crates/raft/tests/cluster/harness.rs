@@ -84,7 +84,8 @@ pub struct Network {
     handlers: Mutex<HashMap<String, Listener>>,
     silenced: Mutex<HashSet<String>>,
     calls: Mutex<HashMap<u32, u64>>,
-    /// The watches of processes, by the addresses of the watching host and of the watched host.
+    /// One channel for each pair of hosts in which one host watches whether the other's process is alive. The key is
+    /// the address of the watching host, then that of the watched host.
     watches: Mutex<HashMap<(String, String), watch::Sender<()>>>,
 }
 

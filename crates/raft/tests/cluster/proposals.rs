@@ -97,7 +97,7 @@ async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() 
 /// rejected one. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
 async fn beginning_a_proposal_succeeds_only_if_the_leader_appended_it() {
-    // The queue must hold all proposals that begin before the lease expires.
+    // `core_queue` must be large enough for all proposals that the test begins before the leader's lease expires.
     let cluster = Cluster::start(3, RaftOptions { core_queue: 4_096, ..steady_options() }).await;
     let (leader, term) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

@@ -82,7 +82,8 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
     };
     let mut cluster = Cluster::start(3, options).await;
     let last = propose_entries(&cluster, 300).await;
-    // A purge keeps the entries that a slow follower lacks at that moment, and only further entries cause another purge.
+    // A purge keeps the entries that a slow follower still lacks, and the next purge happens only after new entries. So
+    // keep proposing entries until every replica has purged up to `last`.
     let has_purged = |replica| cluster.group(replica).status().purged.is_some_and(|purged| purged >= last);
     let mut newest = last;
     while !cluster.running().into_iter().all(has_purged) {
@@ -193,7 +194,7 @@ async fn cluster_whose_third_host_needs_snapshots(
         let begun = tokio::time::Instant::now();
         while !replicas.iter().all(has_purged) {
             let leader = cluster.wait_for_leader_of(*group).await;
-            // A change of leader only means another round.
+            // Ignore a failed proposal. If the leader has changed, the loop proposes again on the new leader.
             let _ = propose(&cluster.group_handle_on_host(leader, *group), &large).await;
             assert!(begun.elapsed() < crate::harness::TIMEOUT, "no purge: {:?}", cluster.statuses());
         }
@@ -215,7 +216,8 @@ async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
 #[derive(Default)]
 struct SentParts {
     count: usize,
-    /// The positions of each transfer's first to latest part among all parts, by sender and transfer id.
+    /// For each sender and transfer id, the range from the transfer's first part to its latest part. Parts are numbered
+    /// in the order in which they were sent, across all transfers.
     spans: BTreeMap<(ReplicaId, u64), Range<usize>>,
     transfers_of_group: BTreeMap<GroupId, usize>,
 }
@@ -227,8 +229,8 @@ impl SentParts {
         *self.transfers_of_group.entry(call.group).or_default() += usize::from(part.sequence == 0);
     }
 
-    /// Returns the highest number of transfers that one host ran at once. A transfer counts only until its latest part,
-    /// so a transfer that was refused or cancelled cannot raise the result afterwards.
+    /// Returns the highest number of snapshot transfers that one host sent at once. A transfer counts as running only
+    /// until its last observed part, so a refused or cancelled transfer does not count as running forever.
     fn peak_of_one_sender(&self) -> usize {
         let running_at = |sender: ReplicaId, position: usize| {
             self.spans.iter().filter(|((from, _), span)| *from == sender && span.contains(&position)).count()
@@ -240,7 +242,8 @@ impl SentParts {
 #[tokio::test(flavor = "multi_thread")]
 async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
     let options = RaftOptions { snapshot_bytes_per_second: 8 << 20, ..steady_options() };
-    // Even if hosts 1 and 2 share the leaderships, one of them owes more snapshots than it may send at once.
+    // Use so many groups that, even if hosts 1 and 2 each lead about half of them, one host has more snapshots to send
+    // than it may send at once.
     let groups: Vec<_> = (1..).map(GroupId).take(2 * MAX_SNAPSHOT_SENDS + 1).collect();
     let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, options).await;
     let sent = Arc::new(Mutex::new(SentParts::default()));
@@ -251,7 +254,8 @@ async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
         }
         let mut part = RaftSnapshotPart::decode(call.body.clone()).expect("a snapshot part");
         recorder.lock().record(&call, &part);
-        // Damage the last part of every transfer, so that all groups keep sending however the threads are scheduled.
+        // Corrupt the last part of every transfer, so that no transfer succeeds. All groups then keep retrying and
+        // compete to send, regardless of thread scheduling.
         part.checksum ^= u32::from(part.end.is_some());
         Some(PeerCall { body: part.encode_to_vec().into(), ..call })
     })));

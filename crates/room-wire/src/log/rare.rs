@@ -21,7 +21,7 @@ use prost::Message;
 
 use super::{Decoded, room_uid, unknown};
 
-/// Conversion between an operation and its protobuf message.
+/// Conversion between a rarely used operation and its protobuf message.
 trait Rare: Sized {
     type Message: Message + Default;
 

@@ -356,7 +356,7 @@ fn encoding_of_state_operations_is_stable() {
 /// A replica that skipped an unknown kind of condition would apply the write without any condition.
 #[test]
 fn write_of_a_state_entry_with_an_unknown_field_is_rejected() {
-    // The entry holds a delete whose `write` has the unknown field 9.
+    // The log entry deletes a state entry. The operation's `write` message contains the unknown protobuf field 9.
     let refused = decode_batch(bytes_from_hex("08081a160a00b202110a0f080710ac021a016b22036164614801"));
     assert!(matches!(refused, Err(DecodeBatchError::Malformed(_))), "{refused:?}");
 }

@@ -1,4 +1,4 @@
-//! Stores the first and last revision of a room's newest commits.
+//! Stores the first and the last revision of each recent commit in a room.
 //!
 //! Messages, document updates and entry changes are stored by revision, and do not say which commit made them. A
 //! subscriber that catches up from storage looks the commit up here, so that it gets all events of the commit in one
@@ -11,7 +11,8 @@ use crate::keys::Keys;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
-/// Number of records by which a room may exceed its limit. One scan then deletes that many records.
+/// Number of commit records that a room may store beyond its limit. When the room has that many extra records, one scan
+/// deletes them together.
 const TRIM_STEP: u64 = 256;
 
 /// The consecutive revisions of one commit.
@@ -21,7 +22,7 @@ pub struct CommitSpan {
     pub last: Revision,
 }
 
-/// Stored under the last revision of a commit.
+/// Record of a commit's range of revisions. The record's key holds the last revision, and its value holds the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SpanRecord {
     pub first: Revision,
@@ -35,7 +36,8 @@ pub(crate) struct SpanSummary {
     pub trimmed_to: Revision,
 }
 
-/// Stores the revisions of a commit. Deletes the oldest records once the room has clearly more than `limit`.
+/// Stores the first and last revision of a commit. Once the room has `TRIM_STEP` more such records than `limit`,
+/// deletes that many of the oldest.
 pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
     let summary_key = state.keys.commit_summary(room);
     let mut summary: SpanSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();

@@ -98,7 +98,7 @@ impl Record for PathChangeSummary {
     }
 }
 
-/// Stores a path change and emits it to watchers.
+/// Stores a document's creation, rename or deletion, and emits it to watchers.
 pub(crate) fn record(
     state: &mut State<'_>,
     room: RoomUid,

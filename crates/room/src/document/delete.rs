@@ -78,7 +78,7 @@ fn schedule_document_cleanup(state: &mut State<'_>, room: RoomUid, document: Doc
     state.overlay.put(state.keys.deleted_document_marker_key(room, document), DeletedDocumentMarker { due }.encode());
 }
 
-/// Removes clocks and versions of a deleted document, as many as the budget allows.
+/// Removes the stored Yjs clocks and saved versions of a deleted document, as many as `budget` allows.
 pub(crate) fn delete_batch_of_clocks_and_versions(
     state: &mut State<'_>,
     deadline: Timestamp,

@@ -12,7 +12,8 @@
 //! Each deletion or rename gets the next number for its room name, and writes two records:
 //!
 //! - The document's Yjs client ids, keyed by the old path.
-//! - A [`Departure`] with the time and the old path, keyed by the number. The first key is thus the oldest record.
+//! - A [`Departure`] with the time and the old path, keyed by the number. The numbers only grow, so the oldest of these
+//!   records sorts first.
 //!
 //! One [`Departures`] record per room name holds the totals, and the deadline of the timer that deletes expired
 //! records.
@@ -40,8 +41,8 @@ const MAX_CLIENTS: usize = 16_384;
 /// the copy is compared with each remembered document.
 const MAX_PER_PATH: usize = 64;
 
-/// Maximum number of deleted or renamed documents remembered per room name. Equals the limit on documents per room, so
-/// all documents of a deleted room can be remembered.
+/// Maximum number of deleted or renamed documents remembered per room name, even if the room is deleted and recreated.
+/// Equals the limit on documents per room, so all documents of a deleted room can be remembered.
 pub(crate) const MAX_PER_ROOM: u64 = MAX_DOCUMENTS_PER_ROOM as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -98,11 +99,13 @@ impl Record for Departure {
     }
 }
 
-/// Summary of the [`Departure`] records for one room name. Exists only while there is at least one such record.
+/// Summary of the [`Departure`] records (one per deleted or renamed document) for one room name. Exists only while
+/// there is at least one such record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Departures {
     pub count: u64,
-    /// Sequential number of the document that was deleted or renamed last.
+    /// Number of the newest `Departure` record. The records are numbered in the order in which documents were deleted
+    /// or renamed.
     pub last: u64,
     /// Lower bound for the numbers of the stored [`Departure`] records. Scans begin here to skip the tombstones of
     /// deleted records.
@@ -139,7 +142,8 @@ pub(crate) fn remember(
     store_yjs_client_ids_of_removed_document(state, room, path, clients)
 }
 
-/// Returns the Yjs client ids that identify a document, in ascending order.
+/// Returns a document's Yjs client ids, in ascending order. They serve to recognise an editor's copy of the document.
+/// Omits small ids, which may occur in many documents.
 pub(crate) fn clients(
     state: &State<'_>,
     room: RoomUid,
@@ -245,8 +249,8 @@ pub(crate) fn expire_removed_document_records(
     for (key, value) in oldest {
         let (number, departure) = (Keys::parse_trailing_number(&key)?, Departure::decode(value)?);
         if departure.removal_record_expiry_time() > clock || budget.left() == 0 {
-            // If this record has already expired, use the current time as the deadline, so that other due timers run
-            // first.
+            // If this record has already expired, the work budget is used up. Use the current time as the new deadline,
+            // so that other due timers run first.
             departures.due = departure.removal_record_expiry_time().max(clock);
             state.schedule(departures.due, &Due::Former(names));
             state.overlay.put(summary, departures.encode());

@@ -17,7 +17,7 @@ use crate::{Change, ChangeKind, Effect, TableError, TableReads, Tables};
 
 /// Maximum encoded size of an entry that is stored inside its change record.
 const MAX_INLINE_BYTES: usize = 512;
-/// Maximum number of records that one write deletes.
+/// Maximum number of old change records that are deleted during one write.
 const TRIM_STEP: u64 = 1_024;
 /// A room may exceed its limits on change records by 1/128 before trimming starts. One scan then deletes many records,
 /// instead of one record on every write.
@@ -132,7 +132,7 @@ pub(super) fn record(
     Ok(())
 }
 
-/// Deletes the oldest records if the room keeps more than its limits allow.
+/// Deletes the oldest change records if the room keeps more of them than its limits allow.
 pub(super) fn trim(state: &mut State<'_>, header: &mut StateHeader, room: RoomUid) -> Result<(), TableError> {
     let (max_changes, max_bytes) = (header.limits.max_changes, header.limits.max_change_bytes);
     if header.changes <= max_changes.saturating_add(max_changes / SLACK_DIVISOR)

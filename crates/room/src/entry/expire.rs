@@ -71,7 +71,8 @@ pub(crate) fn remove_expired_entries(
         budget.charge_one_item(entry.value.len());
         let changes_before = state.state_header(room)?.changes;
         remove(state, room, &key, &entry, EntryChange::Expired)?;
-        // Recording the removal may have deleted many old change records, especially after their limit was lowered.
+        // Each removal adds a record to the room's history of changes, which may push many old records out, especially
+        // after the history's limit was lowered. Count those deletions against the budget.
         budget.spend(changes_before.saturating_sub(state.state_header(room)?.changes) as usize);
     }
     budget.spend(1);

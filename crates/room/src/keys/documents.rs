@@ -19,7 +19,8 @@ impl Keys {
         names
     }
 
-    /// Returns the key that holds the Yjs client ids of a document formerly at `path`.
+    /// Returns the key that holds the Yjs client ids of a deleted or renamed document whose path was `path`. `names` is
+    /// the key prefix made of the project and room names.
     pub fn former_document_key(&self, names: &[u8], path: &DocumentPath, number: u64) -> Vec<u8> {
         let mut key = self.class(CLASS_FORMER, names.len() + path.as_bytes().len() + 10);
         key.extend_from_slice(names);
@@ -28,7 +29,8 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of the documents formerly at `path`, starting at number `from`.
+    /// Returns the key range of the records of documents that were deleted at `path` or renamed away from it. The range
+    /// starts at the record with number `from`.
     pub fn former_documents_key_range(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
         self.former_document_key(names, path, from)..key_after(self.former_document_key(names, path, u64::MAX))
     }

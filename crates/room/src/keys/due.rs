@@ -15,7 +15,7 @@ pub(crate) enum Due {
     Session(RoomUid, SessionId),
     /// The data of a deleted room has to be removed.
     Purge(RoomUid),
-    /// A room's messages may exceed its retention limits.
+    /// Old messages of a room may have to be deleted, because they exceed the room's retention limits.
     Trim(RoomUid),
     /// State entries of a room may have expired.
     Entries(RoomUid),

@@ -79,13 +79,15 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of all chunks of the version archive for `upto`.
+    /// Returns the key range of all chunks of one archive of old document versions. `upto` is the revision of the
+    /// document compaction that wrote the archive.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
         self.archive_chunk(room, document, upto, 0)..key_after(self.archive_chunk(room, document, upto, u32::MAX))
     }
 
-    /// Returns the key range of the archives that hold the data of old document versions, oldest first. Includes only
-    /// archives from document compactions up to a revision above `revision`.
+    /// Returns the key range of the archives that hold the data of old document versions, oldest first. An archive is
+    /// keyed by the revision up to which the document was compacted. The range includes only archives whose revision is
+    /// above `revision`.
     pub fn archive_key_range_after(
         &self,
         room: RoomUid,
@@ -95,7 +97,7 @@ impl Keys {
         key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end_key(room, document)
     }
 
-    /// Parses the revision from a key of [`Self::archive_key_range_after`].
+    /// Parses the revision from an archive key, as found in the range that [`Self::archive_key_range_after`] returns.
     pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;

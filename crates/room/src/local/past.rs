@@ -14,7 +14,8 @@
 //! compaction writes no archive. Storage therefore grows with the amount of editing, not with the number of versions.
 //! Archiving only copies bytes and never parses a document.
 //!
-//! Invariant: a version older than the current base is in the first archive whose revision is above the version's.
+//! Invariant: to read a version that is older than the current base, use the first archive whose revision is higher
+//! than the version's revision.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{DocumentNumber, Revision, RoomUid};

@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{ChangeKind, Outcome, Refusal};
 
-/// Posts to the room's log.
+/// Command that appends a message to the room's message log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PostMessage {
     pub room: RoomUid,

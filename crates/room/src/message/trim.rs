@@ -13,8 +13,8 @@ use crate::keys::Keys;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Maximum number of messages that one `Advance` command (a run of due timers) deletes in one room. Equals the number
-/// of records that such a command usually may change.
+/// Maximum number of messages that one `Advance` command (a run of due timers) deletes in one room. The value equals
+/// the usual limit on the number of records that such a command may change.
 const STEP_MESSAGES: usize = 512;
 /// Maximum bytes of messages that one step reads.
 const STEP_BYTES: usize = 4 << 20;

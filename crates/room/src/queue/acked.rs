@@ -23,7 +23,7 @@ pub(crate) fn ack_block_number_of_item(item: u64) -> u64 {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct AckedBlock {
-    /// Time of the last acknowledgement in this block.
+    /// Time of the latest acknowledgement of any item that this record covers.
     pub time: Timestamp,
     /// Ranges of acknowledged items in ascending order. Adjacent ranges with the same attempt number are merged.
     runs: Vec<Run>,
@@ -45,7 +45,8 @@ impl Run {
 }
 
 impl AckedBlock {
-    /// Returns the attempt on which an item of this block was acknowledged, or `None` if it was not.
+    /// Returns the number of the delivery attempt on which `item` was acknowledged, or `None` if it was not. `item`
+    /// must be in the range of item numbers that this record covers.
     pub fn acked_attempt_of_item(&self, item: u64) -> Option<u32> {
         let place = offset_in_block(item);
         let run = self.runs[..self.runs.partition_point(|run| run.first <= place)].last()?;
@@ -81,7 +82,8 @@ impl AckedBlock {
         self.time.plus_ms(ACK_RETENTION_MS)
     }
 
-    /// Returns the acknowledged items and their attempts. `block` is the number of this block.
+    /// Returns the item number and the acknowledged delivery attempt of each acknowledged item. `block` is the number
+    /// of this block.
     #[cfg(test)]
     pub fn items(&self, block: u64) -> impl Iterator<Item = (u64, u32)> {
         (block * BLOCK_ITEMS..(block + 1) * BLOCK_ITEMS)
@@ -95,7 +97,7 @@ fn offset_in_block(item: u64) -> u8 {
 
 impl Record for AckedBlock {
     const NAME: &'static str = "acked items";
-    /// Version 2 has one record per block. Version 1 had one record per item.
+    /// Version 2 has one record per block of 128 consecutive item numbers. Version 1 had one record per item.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {

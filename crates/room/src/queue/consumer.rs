@@ -4,8 +4,8 @@
 //! leased item numbers. When the consumer's stream starts, resumes or disconnects, the queue scans only those ranges to
 //! find the consumer's leases. So the cost of the scan does not grow with the leases of other consumers.
 //!
-//! Records written at feature level 1 have no ranges. After the level is raised, the first access to a record without
-//! ranges adds the ranges to all consumer records of the queue.
+//! Records written at cluster feature level 1 have no ranges. After the feature level is raised, the first access to
+//! such a record adds ranges to all consumer records of the queue.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -122,8 +122,8 @@ impl Failure {
     }
 }
 
-/// Delivery history of an item. While the item is ready or delayed, the history is the value of the item's key in the
-/// ready or delayed index.
+/// Delivery history of an item. While the item is ready or delayed, the history is stored in the index of ready or
+/// delayed items, as the value under the item's key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DeliveryHistory {
     /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer includes in its ack or
@@ -157,9 +157,9 @@ impl DeliveryHistory {
         self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss).count()
     }
 
-    /// Returns how long the queue isolates an item that may have crashed its consumer. For this long, the queue waits
-    /// for an idle consumer to receive the item. The consumer that receives the item gets no other item for the same
-    /// duration.
+    /// Returns how long the queue isolates an item that may have crashed its consumer. The duration applies twice.
+    /// First, the item waits up to this long for an idle consumer. Then the consumer that receives the item gets no
+    /// other item for up to this long.
     pub fn isolation_ms(&self) -> u64 {
         ISOLATION_MS << self.count_crashes_with_several_items()
     }

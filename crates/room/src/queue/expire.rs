@@ -254,7 +254,8 @@ impl Queue {
         Ok(is_seen)
     }
 
-    /// Deletes items whose time to live has ended. A leased item is deleted only when its delivery fails.
+    /// Deletes items whose time to live has ended. An expired item that is leased stays, and is deleted later if its
+    /// delivery fails.
     fn expire_items(
         &mut self,
         state: &mut State<'_>,

@@ -24,7 +24,7 @@ pub(crate) struct QueueHeader {
     pub last_item: u64,
     /// Bytes of all items as they were sent.
     pub bytes: u64,
-    /// Number of ready items for each priority. Excludes the items that `fresh` counts.
+    /// Number of ready items for each priority. Excludes the never-delivered items that the field `fresh` counts.
     pub levels: [Level; PRIORITIES],
     /// Number of never-delivered items that share a record (a pack) with other items. Scans for their packs start at
     /// item number `fresh.from`.
@@ -65,7 +65,7 @@ pub(crate) enum QueueStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Level {
     pub count: u64,
-    /// No counted item has a number below this one. Scans start here.
+    /// Item number at which scans start. All items included in `count` have this number or a higher one.
     pub from: u64,
 }
 

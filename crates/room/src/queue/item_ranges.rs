@@ -12,7 +12,7 @@ use crate::codec::{Reader, Writer};
 /// so the list must stay short.
 const MAX_RANGES: usize = 16;
 
-/// Ascending ranges of item numbers, with a gap between any two.
+/// Ranges of item numbers in ascending order. No two ranges overlap or touch.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ItemRanges(Vec<Range<u64>>);
 
@@ -64,7 +64,7 @@ impl ItemRanges {
         self.0[index].end = next.end;
     }
 
-    /// Writes each range as its distance from the previous range and its length.
+    /// Writes two numbers for each range: the gap after the previous range, and the range's own length.
     pub fn write(&self, writer: &mut Writer) {
         self.0.iter().fold(0, |before, range| {
             writer.varint(range.start - before);

@@ -253,9 +253,9 @@ struct DeliveryBatchLimits {
 /// An item that was selected for delivery and removed from the waiting items.
 struct Chosen {
     ready_item: ReadyItem,
-    /// The item's content, or `None` if the content was not read. The read is skipped if the item shares a record (a
-    /// pack) and no client waits for this replica's outcome. The consumer gets the content from the replica that it is
-    /// waiting for.
+    /// The item's content, or `None` if the content was not read. A replica skips the read if the item shares a record
+    /// with other items (a pack) and no client waits for this replica's reply. Only the replica that replies to the
+    /// consumer needs the content.
     item: Option<Item>,
 }
 
@@ -317,7 +317,8 @@ fn choose(
             break;
         }
         if expired > MAX_EXPIRED {
-            // Ready items may remain, so wake the waiting consumers to try again.
+            // This command has reached its limit on deleting expired items. Ready items may remain, so wake the waiting
+            // consumers to try again.
             queue.wake();
             break;
         }

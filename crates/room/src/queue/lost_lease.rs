@@ -11,8 +11,8 @@
 //! Leases lost in one crash (a shared loss) do not count towards the items' attempt limit. A lease that expires alone
 //! counts as a failed attempt.
 //!
-//! Each lease stores its own duration, because workers that share a consumer name may use durations from seconds to
-//! hours.
+//! Each lease stores its own duration, because workers that share one consumer name may choose very different
+//! durations, from seconds to hours.
 //!
 //! If the host reports that a stream's client disconnected, each lease of the stream records this in a [`DisconnectMark`].
 

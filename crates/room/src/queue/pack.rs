@@ -117,7 +117,7 @@ impl PackItemSet {
 /// Delivery state of a pack: a batch of items that are stored together in one record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Pack {
-    /// Bytes of each item as it was sent.
+    /// Size in bytes of each item as it was sent.
     pub sizes: Arc<[u32]>,
     /// Items that wait for their first delivery.
     pub fresh: PackItemSet,
@@ -368,7 +368,8 @@ impl PackBuilder {
         self.sizes.push(item.len() as u32);
     }
 
-    /// Returns the two records to store: the pack state, with all items undelivered, and the encoded bodies.
+    /// Returns the two records that store this batch of items: the delivery state, with all items undelivered, and the
+    /// encoded item bodies.
     pub fn close(self) -> (Pack, Bytes) {
         let fresh = PackItemSet::first(self.sizes.len() as u32);
         (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())

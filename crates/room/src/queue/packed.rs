@@ -108,15 +108,15 @@ impl Queue {
             }
         }
         for (first, places) in packs {
-            // Items are removed in order, so all earlier packs have no undelivered item left. Later scans for
-            // undelivered items can skip those packs.
+            // Items are taken in order, so the records (packs) before this one have no undelivered item left. Later
+            // scans for undelivered items can skip those records.
             self.header.fresh.from = self.lease_or_delete_items_of_pack(state, first, places, lease)?;
         }
         Ok(())
     }
 
-    /// Adds never-delivered items of one pack to `lease`, or deletes the items if `lease` is `None`. Returns the item
-    /// number at which the next search for never-delivered items should start.
+    /// Adds never-delivered items of one pack (a record shared by several items) to `lease`, or deletes the items if
+    /// `lease` is `None`. Returns the item number at which the next search for never-delivered items should start.
     pub fn lease_or_delete_items_of_pack(
         &mut self,
         state: &mut State<'_>,

@@ -44,7 +44,7 @@ pub(crate) enum Left {
     /// The item was ready, delayed or waiting in its group. The item is now removed from the index of that state, so
     /// the caller may delete the item's record.
     Waiting(DeliveryHistory),
-    /// The item is leased and was not changed.
+    /// The item is leased, so it was left unchanged.
     InFlight,
 }
 

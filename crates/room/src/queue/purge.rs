@@ -94,8 +94,9 @@ fn send_times_of_items_to_purge(
     Ok(sent)
 }
 
-/// Returns items that wait for an earlier item of their group. If no item waits in a group, returns delayed items. The
-/// order matters: deleting a group's first item while others wait would make the next item of the group ready.
+/// Returns items that wait for an earlier item of their group. If no item waits in a group, returns delayed items. A
+/// purge must delete the waiting items first, because deleting a group's first item would make the next item of the
+/// group ready.
 fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),

@@ -217,8 +217,8 @@ impl Queue {
     /// `budget` limits the number of drops. If the budget runs out while droppable items remain, the queue accepts the
     /// new items and exceeds its limits. Later sends drop more items.
     ///
-    /// Refusing the send instead would roll back the drops. A queue far over its limits would repeat the same drops for
-    /// every send and never shrink.
+    /// If the queue refused such a send, the drops would be rolled back with the send. A queue far over its limits
+    /// would then repeat the same drops for every send and never shrink.
     ///
     /// Accepted sends can grow the queue to twice its byte limit. Beyond that size, the queue refuses a send that adds
     /// more bytes than the send's drops free.

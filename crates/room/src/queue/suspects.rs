@@ -40,8 +40,8 @@ impl Suspect {
 }
 
 impl Queue {
-    /// Isolates an item that may have crashed its consumer: lists it as a suspect and delays it. The item must not be
-    /// ready, delayed or leased already.
+    /// Records an item as suspected of having crashed its consumer, and delays the item's next delivery. The item must
+    /// not be ready, delayed or leased already.
     pub fn add_crash_suspect(
         &mut self,
         state: &mut State<'_>,
@@ -60,7 +60,8 @@ impl Queue {
         self.delay(state, number, isolation_end, history)
     }
 
-    /// Removes an item from the list of suspects. Returns whether it was in the list.
+    /// Removes an item from the list of items that are suspected of crashing a consumer. Returns whether it was in the
+    /// list.
     pub fn remove_crash_suspect(&mut self, number: u64) -> bool {
         let index = self.header.suspects.iter().position(|suspect| suspect.item == number);
         index.map(|index| self.header.suspects.remove(index)).is_some()

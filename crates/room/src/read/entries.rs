@@ -23,7 +23,8 @@ pub struct StateView<'a, R: TableReads + ?Sized> {
     pub revision: Revision,
 }
 
-/// Limits on the results of one read. A read always gets past its first record, even if that record exceeds them.
+/// Limits on the results of one read. A read always processes at least one record, even if that record exceeds the
+/// limits.
 #[derive(Debug, Clone, Copy)]
 pub struct ReadLimits {
     pub count: usize,

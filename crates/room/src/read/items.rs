@@ -358,8 +358,8 @@ fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) ->
     })
 }
 
-/// Returns the unexpired deliveries that a participant's consumer holds, starting after item number `after`. Stops
-/// after the item that reaches `max_bytes`.
+/// Returns the unexpired deliveries that a participant's consumer holds, starting after item number `after`. Stops once
+/// the total size of the returned items reaches `max_bytes`.
 #[expect(clippy::too_many_arguments, reason = "a queue, a consumer, and where to go on")]
 pub fn held(
     reads: &(impl TableReads + ?Sized),

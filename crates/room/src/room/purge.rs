@@ -24,7 +24,7 @@ use crate::{TableError, TableReads, Tables};
 /// Maximum number of keys that one `Advance` command deletes from one deleted room. This number is three quarters of
 /// the command's usual work limit, which leaves a quarter for other timers.
 const STEP_KEYS: usize = 384;
-/// Maximum number of documents in one step.
+/// Maximum number of documents that one purge step processes.
 const STEP_DOCUMENTS: usize = 32;
 /// Limit on the Yjs client ids that one purge step reads. At the limit, the step finishes the current document and
 /// stops.

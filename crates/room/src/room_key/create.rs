@@ -1,4 +1,4 @@
-//! Creates a room key, which is valid at once or after its invite is redeemed.
+//! Creates a room key. The key is valid immediately, unless it has an invite that must be redeemed first.
 
 use conclave_types::limits::MAX_ROOM_KEYS;
 use conclave_types::{ParticipantName, RoomKeyNumber, RoomUid};
@@ -9,7 +9,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
-/// Creates a key with the room's next number.
+/// Command that creates a room key and gives it the room's next unused key number.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CreateRoomKey {
     pub room: RoomUid,
@@ -24,7 +24,8 @@ pub struct CreateRoomKey {
     pub invite: Option<InviteSettings>,
 }
 
-/// The invite that the creator of a key gets instead of the key.
+/// Settings of an invite. The key's creator gets the invite instead of the key, and the invite can later be redeemed
+/// for the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InviteSettings {
     pub prefix: String,
@@ -33,13 +34,14 @@ pub struct InviteSettings {
 }
 
 impl Apply for CreateRoomKey {
-    /// The participant is part of the target, so that a reused request id never returns another participant's key.
+    /// Returns the room and the participant. Including the participant ensures that a reused request id never returns
+    /// another participant's key.
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.participant.as_bytes())
     }
 
     fn payload_bytes(&self) -> usize {
-        /// Bytes of the field number and length before each scope in the log.
+        /// Size of the protobuf tag and length that precede each scope in the Raft log entry.
         const SCOPE_HEADER_BYTES: usize = 3;
         self.scopes.iter().map(|scope| SCOPE_HEADER_BYTES + scope.len()).sum()
     }
@@ -71,7 +73,8 @@ impl Apply for CreateRoomKey {
 }
 
 impl CreateRoomKey {
-    /// Returns the keys that the new key replaces. If the room is full, also returns all expired keys.
+    /// Returns the existing keys that the new key replaces. If the room has its maximum number of keys, also returns
+    /// all expired keys.
     fn keys_to_delete(&self, state: &State<'_>, counts: RoomKeyCounts) -> Result<Vec<RoomKeyNumber>, TableError> {
         let is_full = counts.stored as usize >= MAX_ROOM_KEYS;
         let mut numbers = Vec::new();

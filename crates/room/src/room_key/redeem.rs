@@ -8,7 +8,8 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal};
 
-/// Makes an invited key valid. The leader has verified the invite's signature.
+/// Redeems an invite, which activates the room key that the invite stands for. The leader has already verified the
+/// invite's signature.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RedeemInvite {
     pub room: RoomUid,
@@ -16,7 +17,8 @@ pub struct RedeemInvite {
 }
 
 impl Apply for RedeemInvite {
-    /// The number is part of the target, so that the holder of one invite never gets the stored outcome of another.
+    /// Includes the invite's number. A retry gets a stored outcome only if its target matches, so the holder of one
+    /// invite never gets the outcome of another invite.
     fn target(&self) -> Target<'_> {
         Target::RoomKey(self.room, self.number)
     }

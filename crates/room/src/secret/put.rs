@@ -21,7 +21,8 @@ pub struct PutSecret {
 }
 
 impl Apply for PutSecret {
-    /// The value is not part of the target, because the leader encrypts each retry to different bytes.
+    /// Returns the room and the secret's name, which a retry must repeat. The value is left out, because the leader
+    /// encrypts the same value to different bytes on each retry.
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.name.as_bytes())
     }

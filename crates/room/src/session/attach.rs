@@ -7,9 +7,9 @@
 //! - If the token is younger than 10 minutes and there is no record, the session never had a record and lost no
 //!   outcome. The attach then creates a record, to fence off frames of the old stream that may still be in transit.
 //!
-//! For this to work, the token's issue time must not be later than the time of the log entry that attached the session.
-//! For a new session, the log entry with the session's first durable frame counts instead. An issue time that is late
-//! by up to [`ISSUED_SLACK_MS`] is tolerated.
+//! The reasoning above holds only if the token was issued no later than the log entry that attached the session. A new
+//! session has no such entry, so the log entry with its first durable frame is the limit instead. An issue time that is
+//! late by up to [`ISSUED_SLACK_MS`] is tolerated.
 //!
 //! The client gets its new token in the Welcome reply. If that reply is lost, the client retries the attach with its
 //! old token. An old token therefore stays valid until a newer stream has sent a durable frame. Each attach with a

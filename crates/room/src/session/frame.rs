@@ -1,4 +1,5 @@
-//! Applies a durable frame of a session once and in order, and stores the outcome for retries.
+//! Applies each durable frame (a session's request that goes through the Raft log) once and in order, and stores the
+//! outcome for retries.
 //!
 //! If the command in the frame is refused, the refusal is stored like any other outcome, so a resent frame gets the
 //! same refusal. Nothing is stored if the frame itself is refused, which has these causes:

@@ -113,7 +113,8 @@ impl Effects {
         effects
     }
 
-    /// Sets `commit_revision` in each change that a commit of the log entry made.
+    /// Sets `commit_revision` in each change that belongs to a commit (an atomic group of writes) in the current log
+    /// entry. The value is that commit's last revision.
     fn set_commit_revisions(&mut self, effects: &mut [Effect]) {
         let commits = std::mem::take(&mut self.commits);
         for effect in effects {

@@ -29,7 +29,7 @@ const MAX_IN_FLIGHT: usize = 2_048;
 /// for 1,000 in-flight items that were sent one by one, or for 32,000 that were sent in batches.
 const MAX_PACKS: usize = 1_024;
 
-/// Decoded records cached by a shard's last batch. The default value is empty.
+/// Decoded records that stay cached after a shard has applied a batch of log entries. The default value is empty.
 ///
 /// The cache is valid only for the state right after that batch. Replace it with an empty cache if anything else
 /// changed the state, or if the batch was not written.

@@ -28,7 +28,8 @@ pub(super) fn read(reader: &mut Reader) -> Result<Committed, TableError> {
     Ok(committed)
 }
 
-/// Replaces the outcome's revision by its distance from `last`. A second call restores the revision.
+/// Replaces the outcome's revision by `last` minus that revision. Applying the function to its own result restores the
+/// revision.
 fn count_revision_backwards(mut outcome: Outcome, last: Revision) -> Result<Outcome, TableError> {
     let (Outcome::EntryPut { revision, .. }
     | Outcome::EntryAdded { revision, .. }

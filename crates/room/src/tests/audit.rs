@@ -95,7 +95,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     audit_former_documents(&seen, &keys, header.clock);
 }
 
-/// Checks that the due index holds exactly the timers that the records refer to.
+/// Checks that the index of timer deadlines holds exactly the timers that the stored records refer to.
 fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
     let mut owned: BTreeSet<(Timestamp, Vec<u8>)> = BTreeSet::new();
     let mut own = |deadline, due: Due| assert!(owned.insert((deadline, keys.due(deadline, &due))));

@@ -54,7 +54,7 @@ fn writes_and_outcomes() -> Vec<(Operation, Outcome)> {
     vec![
         (put_entry("count", "5"), entry_put(12)),
         (add_to_entry("count", 2), entry_added(13, 7)),
-        // The removal of the expired entry takes revision 14.
+        // The next put first removes the expired entry, and that removal uses revision 14.
         (put_entry("expired", "new"), entry_put(15)),
         (delete_entry("old"), entry_deleted(16)),
         (expiring_after(50, put_entry("large", [7; 1_000])), entry_put(17)),
@@ -82,7 +82,8 @@ fn outcome_of_every_kind() -> Outcome {
 /// Asserts that a commit has the outcome `refused`, emits no effects and changes no stored byte.
 #[track_caller]
 fn assert_refused(shard: &mut Shard, commit: impl Into<Command>, refused: Outcome) {
-    // Store the current time first, because every log entry advances the stored clock.
+    // Apply a log entry first, to bring the stored clock up to date. Otherwise the refused commit's log entry would
+    // change the stored clock.
     shard.move_applied_clock(0);
     let before = shard.tables.clone();
     let applied = shard.entry(vec![commit.into()]);

@@ -25,7 +25,8 @@ fn unconditional_write() -> impl Strategy<Value = Operation> {
     let value = prop_oneof![
         4 => (-9..99i64).prop_map(|number| format!("{number}\n")),
         1 => Just(String::new()),
-        // An entry above 512 bytes is stored outside its change record.
+        // Sizes on both sides of 512 bytes. The record of a change contains the entry only up to that size; a larger
+        // entry is stored separately.
         2 => (480..600usize).prop_map(|bytes| "v".repeat(bytes)),
     ];
     let put = (select(KEYS), value, option::of("[a-z]{0,3}")).prop_map(|(key, value, header)| match header {
@@ -53,7 +54,8 @@ fn limit_update() -> impl Strategy<Value = Operation> {
     )
 }
 
-/// Generates any of the four operations on key-value state. Conditions name revisions that a young room has.
+/// Generates any of the four operations on key-value state. Conditions use revisions below 12, which a room reaches
+/// within its first few writes.
 pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
     let condition = prop_oneof![
         Just(EntryCondition::Absent),
@@ -71,7 +73,8 @@ pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
 #[derive(Debug, Clone)]
 enum Step {
     Run(Operation),
-    /// A write under the condition that the entry has the revision of its last write, even if it has expired since.
+    /// A write that requires the entry to have the revision of its last write. The test uses that revision even if the
+    /// entry has expired since.
     WriteIfLastRevision(Operation),
     /// A write under the condition that nothing under `prefix` changed during the room's last `revisions` revisions.
     WriteIfUnchanged {
@@ -160,7 +163,7 @@ proptest! {
     fn key_value_state_matches_its_model(steps in prop::collection::vec(step(), 1..80), prefix in select(PREFIXES)) {
         let mut shard = Shard::with_room();
         let mut model = Model { now: Timestamp(START), revision: Revision(1), ..Model::default() };
-        // The last two steps let all times to live end, and remove the expired entries.
+        // Append two steps: wait until every entry with a time to live has expired, then remove the expired entries.
         for step in steps.into_iter().chain([Step::Wait(MINUTE), Step::Run(advance(512))]) {
             run_step(&mut shard, &mut model, step);
             audit(&shard.tables);

@@ -50,9 +50,9 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| operation_in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
-        // Give `Advance` a work limit that it never reaches. Purging a room counts each key of stored outcomes as work,
-        // and there is one such key per log entry. With a lower limit, different splits into log entries would stop the
-        // purge at different points.
+        // Give `Advance` a work limit that it never reaches. A room stores the outcomes of writes under one key per log
+        // entry, and purging the room counts each such key as work. With a lower limit, the point at which the purge
+        // stops would depend on how the commands were split into log entries.
         2 => Just(advance(10_000)),
         12 => in_random_room(queue_operation()),
         8 => in_random_room(document_operation()),
@@ -284,8 +284,8 @@ fn origin() -> impl Strategy<Value = Origin> {
 ///
 /// - The command.
 /// - The milliseconds that pass before the command.
-/// - Whether a new log entry starts at this step, in the run that splits the steps.
-/// - Whether a new batch starts at this step, in the same run.
+/// - Whether a new log entry starts at this step. Used only by the test run that splits the steps at random points.
+/// - Whether a new batch of log entries starts at this step. Used only by that run too.
 /// - The local maintenance, such as document compaction, that the replica performs after the batch.
 type Step = (Command, u64, bool, bool, Local);
 

@@ -158,7 +158,8 @@ fn expired_key_stays_stored_but_unlisted_while_the_room_has_space() {
 #[test]
 fn room_that_has_issued_the_highest_number_refuses_new_keys() {
     let mut shard = Shard::with_room();
-    // The record says that 2^31 - 2 keys were created, and that none is stored.
+    // Write a counter record which says that the room has created 2^31 - 2 room keys, and that none of them still
+    // exists.
     shard.tables.put(Keys::new(GROUP).room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
     assert_eq!(create(&mut shard, key_for("bob", "rk_")), RoomKeyNumber::MAX.0);
     assert_eq!(shard.run(Operation::from(key_for("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));

@@ -1,5 +1,5 @@
-//! Checks budgets for the number of writes on the hot path and the number of reads in rare operations. The hot path's
-//! duration is only printed.
+//! Checks limits on the number of storage writes on the hot path, and on the number of storage reads in rare
+//! operations. The hot path's duration is printed, but not checked.
 
 use conclave_types::{FeatureLevel, Timestamp};
 

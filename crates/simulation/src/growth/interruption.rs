@@ -1,4 +1,5 @@
-//! Crashes a host at a chosen step of a move. Random faults would rarely hit the steps that last only milliseconds.
+//! Crashes a host at a chosen step of a replica move. Random faults would rarely hit the steps that last only
+//! milliseconds.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ pub enum Step {
     CatchingUp,
     /// The group is in joint consensus.
     Voting,
-    /// The voters are final, and the old replica is not erased yet.
+    /// The group has its final set of voters, but the old replica is not erased yet.
     Ending,
 }
 
@@ -73,14 +74,15 @@ impl Interruptions {
         Interruptions { machines, dice, pending: Vec::new() }
     }
 
-    /// Chooses the steps to interrupt in a new stage.
+    /// Chooses at random which steps of a replica move to interrupt in the new stage of the simulation.
     pub fn choose_steps(&mut self) {
         self.pending = Step::ALL.to_vec();
         self.dice.shuffle(&mut self.pending);
         self.pending.truncate(STEPS_PER_STAGE);
     }
 
-    /// Crashes a host that takes part in a move, if the move is at one of the chosen steps. Returns that step.
+    /// Crashes a host that takes part in a replica move, if the move has reached a step that is still to be
+    /// interrupted. Returns that step.
     pub fn act(&mut self, sim: &mut Sim<'_>, nemesis: &mut Nemesis, faults: &Faults) -> Option<Step> {
         if self.pending.is_empty() {
             return None;

@@ -14,9 +14,11 @@ use crate::plan::{Departure, FOUNDERS, GROWN_HOSTS};
 
 /// Interval between two looks at the cluster table, and between two attempts of a command.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time after which the operator reads the addresses of the metadata replicas again while a command fails.
+/// Timeout for proposing a command. After the timeout, the operator reads the addresses of the metadata replicas again
+/// and retries.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time from the registration of a new host until a founder leaves. Moves to the new host may then be running.
+/// Maximum delay between registering a new host and removing one of the cluster's initial hosts. The delay is short, so
+/// replicas may still be moving to the new host at the removal.
 const LONGEST_OVERLAP: Duration = Duration::from_secs(1);
 
 /// An action that only the code between two simulation ticks can carry out. Hosts are given by their index.
@@ -32,7 +34,7 @@ pub enum Request {
 #[derive(Default)]
 pub struct OperatorState {
     pub requests: Vec<Request>,
-    /// The condition that the operator waits for, to explain a stage that does not end.
+    /// Description of the condition that the operator is waiting for. It is reported if the operator gets stuck.
     pub awaited: String,
     pub is_complete: bool,
 }
@@ -55,7 +57,8 @@ impl Operator {
             self.remove(founder, departure).await;
         }
         self.state.lock().is_complete = true;
-        // Keep the node running, so that turmoil goes on answering for its closed connections.
+        // Never return, so that this simulated node keeps running. The network simulator (turmoil) then still answers
+        // packets for the node's closed connections.
         std::future::pending().await
     }
 

@@ -11,7 +11,8 @@ use conclave_types::{GroupId, NodeUuid, ReplicaId};
 use super::holds_keys_of;
 use crate::machine::{Machine, addresses_in_service, newest_table};
 
-/// Returns each difference between the cluster and the state in which it should come to rest.
+/// Describes each way in which the cluster differs from its expected final state, such as a running move or a missing
+/// replica.
 pub fn differences(machines: &[Arc<Machine>]) -> Vec<String> {
     let Some(table) = newest_table(machines) else { return vec!["no host knows the cluster table".to_owned()] };
     let mut found = Vec::new();
@@ -46,7 +47,8 @@ impl Listed {
         Listed { group, replicas: table.members(group).map(|(replica, _)| (replica.node, replica.replica)).collect() }
     }
 
-    /// Compares this list with one host's open replica of the group, and with the host's disk.
+    /// Compares the replicas that the cluster table lists for the group with one host's open replica and disk.
+    /// Describes the first difference.
     fn compare(&self, node: Option<NodeUuid>, open: Option<GroupStatus>, engine: &dyn Engine) -> Option<String> {
         let expected = self.replicas.iter().find(|(holder, _)| Some(*holder) == node).map(|(_, id)| *id);
         let actual = open.as_ref().map(|status| status.replica);

@@ -1,4 +1,5 @@
-//! Faults whose host is chosen by the growth scenario instead of at random.
+//! Faults on a host that the caller chooses, instead of a random host. The scenario that adds and removes hosts uses
+//! them.
 
 use std::time::Duration;
 

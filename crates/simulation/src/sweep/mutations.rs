@@ -17,8 +17,8 @@ const NOT_HERE: Bug = Bug::SkipSnapshotChecksum;
 /// at a different seed. The bug counts as detected if the searches need at most `GOOD_MEAN` seeds on average.
 const SEARCHES: u64 = 4;
 const APART: u64 = 1_000;
-/// A search for an injected bug gives up after `MOST_SEEDS` seeds. The searches for one bug may need at most
-/// `GOOD_MEAN` seeds on average.
+/// A search for an injected bug gives up after `MOST_SEEDS` seeds. The bug counts as detected only if its searches need
+/// at most `GOOD_MEAN` seeds on average.
 const MOST_SEEDS: u64 = 100;
 const GOOD_MEAN: f64 = 50.0;
 

@@ -15,8 +15,8 @@ use crate::outcome::{Expired, Finding, Outcome};
 /// A sweep with at least this many seeds must cover every fault kind and every event of key-value state and of commits.
 /// A smaller one may miss some by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Additional operations that a sweep must cover. They are not in `RareCall::KINDS`, and a single run need not perform
-/// them.
+/// Operations that must occur in at least one of a sweep's seeds, in addition to those in `RareCall::KINDS`. A single
+/// seed need not perform them.
 const OPERATIONS: [&str; 6] =
     ["get queue", "list queues", "list documents", "add to entry", "delete entry", "list entries"];
 
@@ -104,7 +104,8 @@ impl Summary {
             return missing;
         }
         if options.grow {
-            // The growth scenario has a light workload and fewer kinds of faults, so only its own events are required.
+            // The scenario that grows the cluster has a light workload and fewer kinds of faults. Require only that
+            // each of its growth events occurred in some run.
             if self.seeds >= SEEDS_FOR_ALL_KINDS {
                 let never = |event: &&str| self.growth_events.get(*event).is_none_or(|count| *count == 0);
                 missing.extend(growth::required_events().filter(never).map(|event| format!("no {event}")));

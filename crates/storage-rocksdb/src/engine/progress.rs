@@ -1,4 +1,4 @@
-//! Stores the number of the last WAL record that the SST files contain.
+//! Stores the number of the last WAL record whose writes have been flushed to SST files.
 //!
 //! Every batch writes its record number to a separate column family, which is flushed together with the other families.
 //! Conclave 0.1.0 did not store this number, so a store written by that version replays its whole WAL.

@@ -1,4 +1,4 @@
-//! The header of a WAL segment: its number, and the number of records before it.
+//! The header of a WAL segment. It holds the segment's number, and the number of records in earlier segments.
 
 use std::fs::File;
 use std::io;

@@ -1,4 +1,4 @@
-//! Tests of loading and reloading files.
+//! Tests the loading and reloading of certificate and key files.
 
 use super::*;
 use crate::credentials::{Files, Requirements, Trust};

@@ -1,8 +1,10 @@
-//! Checks the commits of a run, which all go to one separate room.
+//! Checks the commits (atomic groups of writes) of a workload run. All commits go to one room that is reserved for
+//! them.
 //!
 //! Each commit posts one message, and each of its writes takes one revision. The messages that the room has at the end
-//! therefore show which commits took effect and at which revisions, also if no reply arrived. The [`timeline`] replays
-//! these commits. The checks compare replies, listings, events and deliveries with the result.
+//! therefore show which commits took effect and at which revisions, even for commits that got no reply. The
+//! [`timeline`] replays these commits. The checks compare replies, listings, events and deliveries with the result of
+//! that replay.
 
 #[cfg(test)]
 mod builder;

@@ -97,7 +97,7 @@ pub fn all(history: &History, room: usize) -> Vec<ObservedDelivery<'_>> {
     all
 }
 
-/// Lower bounds for the time at which each revision was created.
+/// Pairs of a revision and the earliest time at which it can have been created, sorted by revision.
 struct Times(Vec<(u64, u64)>);
 
 impl Times {
@@ -115,7 +115,7 @@ impl Times {
     }
 
     /// Returns the earliest time at which `revision` can have been created. A room creates its revisions in order, so
-    /// `revision` is newer than the start of every operation that created a lower revision. The result is the latest of
+    /// `revision` was created after every operation with a lower revision had started. The result is the latest of
     /// those start times.
     fn since(&self, revision: u64) -> u64 {
         let lower = self.0.partition_point(|(made, _)| *made < revision);

@@ -48,14 +48,15 @@ impl Demand {
     /// Operations that every workload performs.
     pub const KINDS: [&str; 7] = ["post", "send", "receive", "ack", "push", "get room", "describe document"];
 
-    /// Less frequent operations. Each must be acknowledged a twentieth as often as `Demand::operations` requires for
-    /// the common ones.
+    /// Less frequent operations. To pass, a run needs at least `Demand::operations / 20` acknowledged operations of
+    /// each of these kinds.
     pub const RARE: [&str; 7] = ["post again", "nack", "reject", "extend", "put entry", "get entry", counts::COMMIT];
 
     /// Queue events that a run must observe. To pass, a run needs at least `Demand::operations / 20` of each event.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
-    /// Events of key-value state that a run must observe, as often as the queue events.
+    /// Events of key-value state that a run must observe. Each needs the same minimum count as the queue events in
+    /// `OBSERVED_EVENTS`.
     pub const OBSERVED_STATE_EVENTS: [&str; 2] = [WATCHED_CHANGE, EXPIRED_ENTRY];
 
     pub fn new(operations: u64) -> Demand {
@@ -132,10 +133,11 @@ impl Demand {
 }
 
 impl Tally {
-    /// Names of all counted events of key-value state. A short run may lack some of them.
+    /// Names of the key-value state events that the checker counts. In a short run, some of these events may never
+    /// occur.
     pub const STATE_EVENTS: [&str; 4] = [WATCHED_CHANGE, EXPIRED_ENTRY, SNAPSHOT_AFTER_GAP, ENTRY_FOUND_GONE];
 
-    /// Names of all counted events around commits. A short run may lack some of them.
+    /// Names of the commit-related events that the checker counts. A short run may lack some of them.
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
 
     /// Returns the names of the [`Tally::STATE_EVENTS`] and the [`Tally::COMMIT_EVENTS`].

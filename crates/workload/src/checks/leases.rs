@@ -19,7 +19,7 @@ use crate::history::{AckResult, History};
 /// or too late (`docs/design/replication.md`).
 pub const ALLOWANCE_US: u64 = 2_000_000;
 
-/// The leases of one item, and the calls that settled or extended them.
+/// The leases of one item, and the calls that acked, nacked or extended them.
 #[derive(Default)]
 struct Item<'a> {
     /// Sorted by attempt number.

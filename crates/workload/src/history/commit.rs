@@ -1,4 +1,5 @@
-//! Records the use of commits. All commits go to one room, which no other part of the workload uses.
+//! Records the workload's commits (atomic groups of writes). All commits go to one room, which no other part of the
+//! workload uses.
 //!
 //! A commit's *number* is its index in [`CommitHistory::commits`]. Each commit posts a message whose body is that
 //! number, and the items that it sends have the same body. The room's log therefore shows which commits took effect.
@@ -24,7 +25,7 @@ pub struct Commit {
     pub session: Option<u32>,
     /// Keys, each with the revision that its entry must have; 0 if the entry must be absent.
     pub conditions: Vec<(String, u64)>,
-    /// Each write takes exactly one revision.
+    /// The commit's writes. Each write advances the room's revision by exactly one.
     pub writes: Vec<CommitWrite>,
     /// One reply for each time that the request was sent.
     pub replies: Vec<CommitReply>,
@@ -50,9 +51,9 @@ pub enum CommitReply {
     },
     /// The room refused the commit, because the lease had expired or the item had been delivered again.
     LeaseLost,
-    /// The room refused the commit, because another condition did not hold.
+    /// The room refused the commit, because a condition other than the delivery's lease did not hold.
     ConditionFailed,
-    /// This sending of the request had no effect. Another sending with the same request id may have had one.
+    /// This attempt had no effect. Another attempt with the same request id may have taken effect.
     Refused {
         reason: String,
     },
@@ -83,7 +84,7 @@ pub struct Listing {
     pub entries: Vec<Entry>,
 }
 
-/// The messages and changes of entries that one watcher received, across all its streams.
+/// The messages and the state changes that one watcher received, across all its streams.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommitWatch {
     pub watcher: u32,
@@ -128,7 +129,8 @@ pub struct CommitEvent {
 pub enum CommitEventKind {
     /// `value` is `None` if the entry's value is not an integer.
     Written { key: String, value: Option<i64> },
-    /// `commit` is `None` if the message's body is not a number.
+    /// A message was posted. `commit` is the commit number in the message's body, or `None` if the body is not a
+    /// number.
     Posted { commit: Option<usize> },
 }
 
@@ -139,7 +141,8 @@ pub struct CommitEnding {
     pub queue_revision: u64,
     pub items_sent: u64,
     pub items_acked: u64,
-    /// All events of the room. They were read last, so they cover every other revision in the history.
+    /// All events of the room. They were read at the very end, so they include every revision that appears elsewhere in
+    /// the history.
     pub all_events: CommitWatch,
 }
 
@@ -152,8 +155,8 @@ impl Commit {
         })
     }
 
-    /// Returns true if the commit certainly had no effect. A refusal by the room also covers sendings whose outcome is
-    /// unknown, because the room gives all sendings of one request id the same result.
+    /// Returns true if the commit certainly had no effect. If the room refused one attempt, attempts with an unknown
+    /// outcome had no effect either, because the room gives all attempts with one request id the same result.
     pub fn is_refused(&self) -> bool {
         let is_refusal_by_room = |reply: &_| matches!(reply, CommitReply::LeaseLost | CommitReply::ConditionFailed);
         self.replies.iter().any(is_refusal_by_room)

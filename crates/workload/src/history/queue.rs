@@ -25,7 +25,7 @@ pub struct ItemOptions {
     pub named: bool,
     /// True if the item is a resend: its message id was sent shortly before, whether or not that send succeeded.
     pub again: bool,
-    /// Length of a large body; none for a small one.
+    /// Length of the item's body if the body is large; `None` if it is small.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub large_bytes: Option<u32>,
 }

@@ -24,7 +24,7 @@ pub struct Value {
 }
 
 impl Value {
-    /// Returns a small body, whose length is derived from the value.
+    /// Returns a small item body for this value. The value determines the body's length.
     pub fn body(self) -> Bytes {
         self.body_with_length(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
     }
@@ -134,7 +134,7 @@ pub struct Values {
 }
 
 impl Values {
-    /// Collects the values of all tokens in a text.
+    /// Collects the test values in a document's text, where each value appears as a token such as `[w3-17]`.
     pub fn parse_from_text(text: &str) -> Values {
         let (mut values, mut odd) = (Vec::new(), Vec::new());
         for token in tokens(text) {

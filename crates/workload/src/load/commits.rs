@@ -4,8 +4,9 @@
 //! - [`workers`] process the items of a queue, sometimes after they have lost the lease.
 //! - [`watchers`] follow the room's events, and often resume from their cursors.
 //!
-//! The room keeps all its messages and changes, so a watcher never gets a gap and the checker skips no comparison.
-//! Every actor waits until the cluster serves state, because commits need the same feature level.
+//! The room keeps all its messages and changes. A watcher therefore never misses events, and the checker has the data
+//! for every comparison. Commits need the same feature level as key-value state, so every actor first waits until the
+//! cluster accepts state requests.
 
 mod requests;
 mod transfers;
@@ -26,12 +27,13 @@ use crate::patience::eventually;
 const ROOM: &str = "commits";
 pub const ROOM_NAME: &str = "rooms/commits";
 const QUEUE_NAME: &str = "rooms/commits/queues/steps";
-/// These actors act this many times less often than other actors, which keeps their share of the load below a tenth.
+/// Factor by which the actors that use commits act less often than other actors. The factor keeps their share of the
+/// load below a tenth.
 const SLOWDOWN: u32 = 3;
 /// Number of changes of entries that the room keeps. This is the highest value that the API allows.
 const KEPT_CHANGES: u64 = 100_000;
-/// Number of commits after which the actors stop. A commit changes at most two entries, so the room keeps all changes.
-/// A 20-minute run makes about half as many commits.
+/// Number of commits after which the actors stop. A commit changes at most two entries, so the changes stay below
+/// `KEPT_CHANGES` and the room drops none. A 20-minute run makes about half as many commits.
 const MAX_COMMITS: usize = 40_000;
 
 /// Creates the room and its queue, which never dead-letters an item.
@@ -45,7 +47,8 @@ pub async fn create_room_and_queue(client: &Client) -> Result<()> {
 pub fn start_actors(workload: &mut Workload) {
     let mut tasks = std::mem::take(&mut workload.actors);
     let actor = || {
-        // The index of the room is not used, because these actors record no operations of the general workload.
+        // The room index 0 is a placeholder. It matters only for recording operations of the general workload, and
+        // these actors record none.
         let actor = workload.actor(0, &workload.stop.subscribe());
         Actor { name: ROOM_NAME.to_owned(), pace: pace(actor.pace.period() * SLOWDOWN), ..actor }
     };
@@ -82,7 +85,7 @@ async fn read_ending(actor: &Actor) -> Result<CommitEnding> {
     Ok(CommitEnding { queue_revision: read.revision, items_sent: totals.sent, items_acked: totals.acked, all_events })
 }
 
-/// Raises the number of changes that the room keeps, and then sends the workers' first items.
+/// Raises the limit on the room's history of state changes, and then sends the workers' first items.
 async fn prepare_room(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     while actor.turn().await {
@@ -94,7 +97,8 @@ async fn prepare_room(mut actor: Actor) {
     }
 }
 
-/// Waits for the actor's next turn. Returns false if the run has stopped or has made [`MAX_COMMITS`] commits.
+/// Waits until the actor's timer allows its next action. Returns false if the run has stopped or has made
+/// [`MAX_COMMITS`] commits.
 async fn next_turn(actor: &mut Actor) -> bool {
     actor.turn().await && may_commit(actor)
 }

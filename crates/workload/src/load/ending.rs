@@ -4,11 +4,11 @@
 //! drain the queues. Next, the phase reads each room's message log and documents, and lets each log subscriber catch
 //! up. Each document is read by the clients that kept it open during the run, and by new clients.
 //!
-//! The entries of the room's key-value state and their kept changes are read last. The room of the commits is read
-//! after all other rooms.
+//! The last data read from each room are its key-value entries and their retained changes. The room that the commit
+//! workload uses is read after all other rooms.
 //!
-//! A write that timed out earlier may still be applied during this phase, and an entry may expire. The room's revision
-//! then changes, and the room is read again.
+//! A write that timed out earlier may still be applied during this phase, and an entry may expire. If either changes a
+//! room's revision while the room is being read, the phase reads that room again.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -97,7 +97,8 @@ pub async fn drain(
     Ok(left)
 }
 
-/// Returns an actor that records the calls of this phase. It takes no turns, because the workload has stopped.
+/// Returns an actor that records the final calls of a run in the history. The actor does nothing periodically, because
+/// the workload has stopped.
 fn final_actor(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
     let number = recorder.allocate_actor_number();
     Actor {

@@ -21,7 +21,7 @@ use crate::news::{Assembly, News, ROOT, news};
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Chance in 1,000, after each element of its stream, that a client disconnects and reconnects.
+/// Chance in 1,000 that a client disconnects and reconnects after receiving a response on its stream.
 const LEAVING: usize = 5;
 /// First Yjs client id for the readers' copies of documents. It is high enough not to collide with the editors' ids.
 const COPY_CLIENTS: u64 = 1 << 40;

@@ -39,7 +39,7 @@ pub fn name(queue: u16) -> String {
     format!("jobs-{queue}")
 }
 
-/// Creates a room's configured queue, with few attempts and a short backoff.
+/// Creates a room's `OPTIONS_QUEUE`, with a low `max_attempts` and a short backoff.
 pub async fn create_options_queue(client: &Client, room: &str) -> Result<()> {
     let settings = QueueSettings {
         max_attempts: Some(RICH_ATTEMPTS),

@@ -151,7 +151,8 @@ impl Recorder {
         rare_call.told = told;
     }
 
-    /// Returns the number of acknowledged writes to a room. Suites wait on it before and after injecting a fault.
+    /// Returns the number of acknowledged writes to a room. Tests wait for this number to grow before and after they
+    /// inject a fault.
     pub fn writes(&self, room: usize) -> usize {
         self.lock().of_room(room).filter(|operation| operation.is_write() && operation.revision().is_some()).count()
     }

@@ -12,10 +12,10 @@ use crate::history::{ItemOptions, Value};
 
 /// Maximum number of new items per send.
 const BATCH: usize = 3;
-/// The actor alternates between a session and unary calls, switching after this many turns.
+/// The actor alternates between a session and unary calls, switching after this many ticks of its timer.
 const TURNS: usize = 50;
-/// Percentage of sends that test deduplication. Such a send repeats every item of the previous send that had a message
-/// id.
+/// Percentage of sends that test deduplication. Such a send repeats those items of the previous send that have a
+/// message id.
 const AGAIN: usize = 20;
 /// Percentages of items that get a group, a delay, a priority or a message id. Items in a group never have a delay.
 const GROUPED: usize = 40;

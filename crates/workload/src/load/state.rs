@@ -1,8 +1,8 @@
 //! Actors that write and read a room's key-value state. [`watchers`] has the actors that watch it.
 //!
-//! A room has four keys, so that writes often conflict: two slots that are put, a counter that is added to, and a lock
-//! that is renewed just as it expires. Every actor waits until the cluster serves state, which a new or partly upgraded
-//! cluster does not.
+//! A room has only four keys, so that writes often conflict. Actors overwrite two of the keys, add to a counter in the
+//! third, and renew a lock in the fourth just as it expires. Every actor first waits until the cluster supports
+//! key-value state, which a new or partly upgraded cluster does not.
 
 pub mod records;
 mod requests;
@@ -24,22 +24,27 @@ use requests::Route;
 const SLOT_PREFIX: &str = "slots/";
 const COUNTER: &str = "counter";
 const LOCK: &str = "lock";
-/// The keys that the general writers change. They only read the lock.
+/// The keys that the general writer actors change. These actors also read the key `LOCK`, but never write it.
 const WRITTEN_KEYS: [&str; 3] = ["slots/a", "slots/b", COUNTER];
-/// The general writers act this many times less often than other actors, which keeps the load on state light.
+/// Factor by which the writers of `WRITTEN_KEYS` act less often than other actors. It keeps the load on key-value state
+/// light.
 const SLOWDOWN: u32 = 2;
-/// The lock's time to live, in turns of its holder. Other times to live are random and at most as long.
+/// The lock's time to live, in ticks of its holder's pacing timer. The other entries with a time to live get a random
+/// one that is at most as long.
 const TTL_TURNS: u32 = 4;
-/// The lock is renewed and read at most this long before or after its expected expiry.
+/// Maximum time between the lock's expected expiry and the renewal and read that race with the expiry. They may come
+/// before or after it.
 const RACE_WINDOW: Duration = Duration::from_millis(10);
-/// Number of changes that every second room keeps. A watcher that is away for about as many turns gets a gap. The other
-/// rooms keep the default number, so the checker usually knows all their changes.
+/// Number of entry changes that every second room keeps. A room has about one change per tick of an actor's timer, so a
+/// watcher that is away for about this many ticks gets a gap. The other rooms keep the default number, so the checker
+/// usually knows all their changes.
 const FEW_CHANGES: u64 = 8;
 /// Percentage of puts and adds that set a time to live.
 const TTL_PERCENT: usize = 25;
 /// Percentage of acknowledged unary writes that are sent again with the same request id.
 const REPEAT_PERCENT: usize = 10;
-/// Each actor has this many numbers for its values, more than a run has operations.
+/// Size of the range of numbers that each actor writes as values. The range is larger than the number of operations in
+/// a run, so the ranges of two actors never overlap.
 const NUMBERS_PER_ACTOR: i64 = 1_000_000;
 
 /// Writes and reads entries by unary calls. Writes have a request id.
@@ -51,7 +56,7 @@ pub async fn use_by_calls(actor: Actor) {
     }
 }
 
-/// Writes and reads entries by session frames.
+/// Writes and reads key-value entries through a session stream instead of unary calls.
 pub async fn use_in_session(actor: Actor) {
     let mut writer = Writer::start(actor).await;
     while let Some(attached) = writer.actor.attach().await {
@@ -60,8 +65,9 @@ pub async fn use_in_session(actor: Actor) {
     }
 }
 
-/// Takes the lock, and then both renews and reads it at about the time when it expires. Before that, lowers the number
-/// of kept changes in every second room.
+/// Takes a lock, which is an entry with a time to live. Then repeatedly renews and reads the lock at about the time
+/// when it expires. In every second room, first lowers the number of changes that the room keeps, so that watchers get
+/// gaps.
 pub async fn renew_lock_at_expiry(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     if !actor.room.is_multiple_of(2) {
@@ -70,7 +76,8 @@ pub async fn renew_lock_at_expiry(mut actor: Actor) {
     let ttl_ms = (actor.pace.period() * TTL_TURNS).as_millis() as u64;
     let earliest = Duration::from_millis(ttl_ms).saturating_sub(RACE_WINDOW);
     let mut number = i64::from(actor.number) * NUMBERS_PER_ACTOR;
-    // The lock's revision, and the time at which its write was sent.
+    // Revision of the lock entry while this actor holds the lock, and the time at which the actor sent the write of
+    // that entry.
     let mut held: Option<(u64, Instant)> = None;
     while actor.turn().await {
         number += 1;
@@ -99,8 +106,8 @@ pub async fn renew_lock_at_expiry(mut actor: Actor) {
     }
 }
 
-/// Lists all entries as a recorded operation, and then reads the changes that the room keeps. Used at the end of a run,
-/// after all other operations on state.
+/// Lists all key-value entries, and records that listing in the test's history. Then reads the entry changes that the
+/// room still keeps. Used at the end of a run, after all other key-value operations.
 pub async fn read_back(actor: &Actor) -> Result<KeptChanges> {
     eventually("the entries", || async {
         let listed = requests::list(actor, Route::Call, "").await;
@@ -127,8 +134,8 @@ async fn kept_changes(actor: &Actor) -> Result<KeptChanges> {
     }
 }
 
-/// Returns when the cluster has answered a request on state, or when the run is over. A host of an old version would
-/// end a session that sends it a frame on state.
+/// Waits until the cluster has answered a unary request for key-value state, or until the run is over. Actors must not
+/// send state requests in a session before then, because a host of an old version would end the session.
 pub async fn wait_until_state_is_served(actor: &mut Actor) {
     while actor.turn().await {
         let request = DescribeStateRequest { parent: actor.name.clone(), ..Default::default() };
@@ -148,10 +155,10 @@ async fn keep_few_changes(actor: &mut Actor) {
     }
 }
 
-/// An actor that makes a random write or read on each turn.
+/// A workload client that makes one random write or read of key-value state on each timer tick.
 struct Writer {
     actor: Actor,
-    /// The number of the last write.
+    /// Counter from which the writer takes a new value for each put or add.
     number: i64,
     /// The revision at which this writer last saw each entry, for its conditions.
     seen: BTreeMap<String, u64>,

@@ -1,4 +1,5 @@
-//! Starts a Kubernetes cluster with the scripts of a folder, and runs shell commands in it.
+//! Starts a Kubernetes cluster and runs shell commands in it. A folder supplies these scripts for controlling the
+//! cluster:
 //!
 //! | script | job |
 //! | --- | --- |
@@ -18,12 +19,14 @@ use anyhow::{Context, Result, ensure};
 use crate::bounded;
 
 const SCRIPTS: [&str; 4] = ["up.sh", "down.sh", "image.sh", "enter.sh"];
-/// Time limit for a script of the folder. The first `up.sh` downloads and builds programs.
+/// Time limit for each of the `SCRIPTS`. The limit is long because the first run of `up.sh` downloads and builds
+/// programs.
 const SCRIPT_LIMIT: Duration = Duration::from_secs(30 * 60);
 /// Time limit for one block of shell commands.
 const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
 
-/// A running cluster. Unless it is kept, it stops when this value is dropped or when this process ends.
+/// A running Kubernetes cluster. It stops when this value is dropped or when this process ends, unless the user passed
+/// `--keep`.
 pub struct Cluster {
     scripts: PathBuf,
     root: PathBuf,
@@ -40,7 +43,8 @@ impl Cluster {
         }
         let mut cluster = Cluster { scripts: scripts.canonicalize()?, root: root.to_owned(), stopper: None };
         if !keep {
-            // The process has its own group, so that Ctrl-C does not end it before it has stopped the cluster.
+            // Start the shell that runs `down.sh` in its own process group, so that Ctrl-C does not kill the shell
+            // before it has stopped the cluster.
             let mut stopper = Command::new("sh");
             stopper.args(["-c", "read -r line; exec \"$0\""]).arg(cluster.scripts.join("down.sh"));
             stopper.process_group(0).stdin(Stdio::piped());
@@ -97,7 +101,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Prints the evidence of a failure, which is out of reach once the cluster has stopped.
+    /// Prints the pods and their latest log lines, to help diagnose a failure. Neither can be read once the cluster has
+    /// stopped.
     pub fn print_pods_and_logs(&self) {
         let commands = "kubectl --namespace rooms get pods --output wide
             kubectl --namespace rooms logs --selector app.kubernetes.io/instance=conclave --prefix --tail 20 --ignore-errors";

@@ -1,4 +1,4 @@
-//! Checks that all shards are whole, and that the rooms still hold everything that earlier checks wrote.
+//! Checks that every shard has all its replicas, and that the rooms still hold everything that earlier checks wrote.
 
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,7 @@ pub fn status(cluster: &Cluster, flags: &str) -> Result<Vec<Value>> {
     serde_json::from_str(&output).with_context(|| format!("conclave status {flags} printed {output}"))
 }
 
-/// Waits until the cluster has exactly `hosts` ready hosts, nothing moves, and every shard has all its replicas.
+/// Waits until the cluster has exactly `hosts` ready hosts, no replica is moving, and every shard has all its replicas.
 pub fn wait_until_whole(cluster: &Cluster, hosts: usize) -> Result<()> {
     eventually(|| {
         let ready = "kubectl --namespace rooms get statefulset conclave-host --output jsonpath={.status.readyReplicas}";
@@ -66,7 +66,8 @@ pub fn create_rooms(cluster: &Cluster) -> Result<()> {
     record_writes(cluster, 0)
 }
 
-/// Checks that every room has the message of each earlier call, and then posts one more message to every room.
+/// Checks that every room still has the messages that earlier calls of this function posted, and then posts one more
+/// message to every room.
 pub fn read_and_write(cluster: &Cluster) -> Result<()> {
     let recorded = cluster.output("kubectl get namespace rooms --output jsonpath={.metadata.annotations.writes}")?;
     let writes: u64 = recorded.parse().context("the step `install` has not run in this cluster")?;
@@ -84,12 +85,13 @@ pub fn read_and_write(cluster: &Cluster) -> Result<()> {
     record_writes(cluster, writes + 1)
 }
 
-/// Stores the number of messages per room in Kubernetes, where a later run with `--steps` finds it.
+/// Stores the number of messages written to each room as an annotation of the Kubernetes namespace. A later run with
+/// `--steps` reads the number from there.
 fn record_writes(cluster: &Cluster, writes: u64) -> Result<()> {
     cluster.output(&format!("kubectl annotate --overwrite namespace rooms writes={writes}")).map(drop)
 }
 
-/// Runs a client command in a gateway's pod, once for each `$room`.
+/// Runs a shell command in a gateway's pod, once for each test room. The command gets the room's name in `$room`.
 fn for_each_room(cluster: &Cluster, command: &str) -> Result<String> {
     cluster.output(&format!(
         "timeout 60 kubectl --namespace rooms exec deployment/conclave-gateway -- sh -euc '

@@ -9,7 +9,7 @@ const PATH: &str = "docs/kubernetes.md";
 /// Start of the comment that names the `sh` block on the next line.
 const MARKER: &str = "<!-- kube: ";
 
-/// The marked blocks of the page, by name.
+/// The marked command blocks of `docs/kubernetes.md`, by name.
 #[derive(Debug)]
 pub struct Page {
     blocks: BTreeMap<String, String>,
@@ -34,7 +34,7 @@ impl Page {
         Ok(Page { blocks })
     }
 
-    /// Returns the commands of a block, as written.
+    /// Returns the unmodified commands of the page's code block that is marked with `name`.
     pub fn block(&self, name: &str) -> Result<&str> {
         let block = self.blocks.get(name).map(String::as_str);
         block.with_context(|| format!("{PATH} has no block with the marker `{MARKER}{name} -->`"))

@@ -10,7 +10,7 @@ use super::health::{self, SHARDS, eventually};
 use super::page::Page;
 use crate::setup::Purpose;
 
-/// The two image tags that the page uses. Both hold the same binary.
+/// The two image tags that `docs/kubernetes.md` uses. Both images hold the same binary.
 const OLD_TAG: &str = "0.1.0";
 const NEW_TAG: &str = "0.2.0";
 /// Values that are added to each `helm install`, so that the steps are quick on a small machine.
@@ -25,7 +25,7 @@ const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 pub struct Step {
     pub name: &'static str,
     action: fn(&Trial) -> Result<()>,
-    /// Number of hosts after the step; `None` if no release is installed then.
+    /// Number of hosts after the step; `None` if no Helm release is installed then.
     hosts: Option<usize>,
 }
 
@@ -72,7 +72,8 @@ pub struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// Runs a block of the page. Only the example names of the registry and of a node are replaced.
+    /// Runs the command block `name` from `docs/kubernetes.md`. The example names of the registry and of a node are
+    /// replaced with real ones.
     fn run_block(&self, name: &str) -> Result<()> {
         let commands = self.page.block(name)?.replace("registry.example/", "localhost/");
         let commands = commands.replace("worker-3", &self.last_node()?);
@@ -128,7 +129,7 @@ fn load_image(trial: &Trial) -> Result<()> {
 }
 
 fn install(trial: &Trial) -> Result<()> {
-    // An earlier run may have stopped at any step.
+    // First remove any leftovers of an earlier run, which may have stopped at any step.
     trial.cluster.run(
         "kubectl taint nodes --all node.kubernetes.io/out-of-service- 2>/dev/null || true
         helm uninstall conclave --namespace rooms --ignore-not-found
@@ -168,10 +169,11 @@ fn scale_down(trial: &Trial) -> Result<()> {
 fn spread_over_zones(trial: &Trial) -> Result<()> {
     let label = format!("{{.metadata.labels.{}}}", ZONE_LABEL.replace('.', "\\."));
     for line in trial.list(HOST_PODS, &format!("{{.metadata.name}} {{.spec.nodeName}} {label}"))? {
-        // A line with a third word is a pod that has the label already.
+        // Skip a pod that already has the zone label. Its line has the label as a third word.
         let [pod, node] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
         let zone = trial.cluster.output(&format!("kubectl get node {node} --output 'jsonpath={label}'"))?;
-        // A container reads the label when it starts. Deleting the pod would lose the label.
+        // A container reads the label only when it starts, so restart the container with `kill 1`. Deleting the pod
+        // instead would lose the label.
         trial.cluster.run(&format!("{KUBECTL} label pod {pod} {ZONE_LABEL}={zone}"))?;
         trial.cluster.run(&format!("{KUBECTL} exec {pod} -- sh -c 'kill 1'"))?;
         eventually(|| {
@@ -192,7 +194,8 @@ fn spread_over_zones(trial: &Trial) -> Result<()> {
     trial.run_block("zones")
 }
 
-/// Rolls back to five hosts, whose kept volumes return, and then back to three.
+/// Runs `helm rollback` twice: first to five hosts, where the re-added hosts reuse their old volumes, and then to three
+/// hosts again.
 fn roll_back_the_count(trial: &Trial) -> Result<()> {
     trial.without_restarts(|| {
         trial.cluster.run("helm rollback conclave --namespace rooms")?;
@@ -231,7 +234,8 @@ fn expect_refusals(trial: &Trial) -> Result<()> {
     let too_few = format!("{UPGRADE} --set hosts.count=2 || {{ {KUBECTL} logs job/conclave-before-upgrade; false; }}");
     expect_refusal(&too_few, "too few hosts")?;
     trial.run_block("refuse-kubectl-scale")?;
-    // A new policy takes effect after a moment. The dry run keeps the hosts running until then.
+    // Kubernetes takes a moment to enforce a new policy. Use a dry run, so that an attempt before then does not stop
+    // any host.
     let scale = format!("{KUBECTL} scale statefulset conclave-host --replicas=2 --dry-run=server");
     eventually(|| expect_refusal(&scale, "must be drained"))
 }

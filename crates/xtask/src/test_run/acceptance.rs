@@ -9,8 +9,8 @@ use std::process::Command;
 /// Environment variable with the folder of the acceptance test programs (kits). If it is unset, none of them runs.
 pub const VARIABLE: &str = "CONCLAVE_ACCEPTANCE";
 
-/// Names of the acceptance test programs that start their own clusters. The kit `mcp` needs a running cluster, so the
-/// suite `mesh_team` runs it.
+/// Names of the acceptance test programs that start their own clusters. The program `mcp` is not listed: it needs a
+/// running cluster, so the suite `mesh_team` runs it.
 pub const KITS: [&str; 1] = ["released"];
 
 /// Returns the name and command of each acceptance test program in `folder`.

@@ -18,7 +18,7 @@ impl Durations {
         Durations { step_began: now, steps: Vec::new() }
     }
 
-    /// Ends a step, which took all the time since the end of the step before.
+    /// Records that the step `name` ended at `now`. Its duration counts from the end of the previous step.
     pub fn end_step(&mut self, name: &str, now: Instant) {
         self.steps.push((name.to_owned(), now - self.step_began));
         self.step_began = now;

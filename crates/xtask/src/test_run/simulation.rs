@@ -18,14 +18,15 @@ const SEEDS: &str = "0..50";
 const SEEDS_TWICE: &str = "50..70";
 /// Number of lease expiries to force while leaders are being killed.
 const EXPIRIES: &str = "2000";
-/// Seeds in which the cluster grows and replaces its founders. Each runs twice, to check that it is deterministic.
+/// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
+/// check that the run is deterministic.
 const GROWTH_SEEDS: &str = "0..4";
-/// The duration of a step depends on the CPU time that it gets, so only the limit of the whole run applies. The
-/// simulation itself stops a seed that hangs.
+/// No time limit for a single step, because its duration depends on how much idle CPU time it gets. The limit of the
+/// whole test run still applies, and the simulation itself stops a seed that hangs.
 const NO_LIMIT: Duration = Duration::MAX;
 
 /// Runs the simulation's own tests, then [`SEEDS`], the determinism check, the lease expiry run and the growth
-/// scenario. The calling thread keeps its low priority afterwards.
+/// scenario. Lowers the calling thread's scheduling priority, and does not restore it.
 pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps> {
     if let Err(error) = use_only_idle_cpu_time() {
         eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");

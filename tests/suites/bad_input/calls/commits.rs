@@ -1,5 +1,5 @@
 //! Invalid commits with one mistake each. [`crate::scenarios`] sends the [`mistakes`] as calls and as session frames,
-//! in a room in which it can check that nothing was applied.
+//! and then checks that the room is unchanged.
 
 use bytes::Bytes;
 use conclave_proto::v1::commit_condition::Kind as Condition;
@@ -29,7 +29,7 @@ use crate::place::{OTHER_ROOM, QUEUE, ROOM};
 use crate::updates;
 
 pub const COMMIT: &str = "RoomService/Commit";
-/// The room of the [`mistakes`]. No other case uses it.
+/// The room to which the invalid commits of [`mistakes`] are sent. No other case uses it.
 pub const COMMIT_ROOM: &str = "rooms/commits";
 /// A queue of [`COMMIT_ROOM`] that holds one item, which is never received.
 pub const JOBS: &str = "queues/jobs";
@@ -38,7 +38,7 @@ const NOTES: &str = "documents/notes";
 /// An invalid commit with its description and its error.
 pub type CommitMistake = (&'static str, CommitRequest, Expected);
 
-/// Returns the invalid commits whose mistake is outside their conditions and writes.
+/// Returns commits that are invalid because of their `parent` or request id, and not because of a condition or write.
 pub fn table() -> Vec<Call> {
     let in_room = |room| commit(room, [], [valid_write()]);
     let long_id = CommitRequest { request_id: "i".repeat(65), ..in_room(ROOM) };
@@ -190,7 +190,8 @@ pub fn commit(
     }
 }
 
-/// Builds a commit whose second condition is invalid. `error` gets the full path of the condition's `field`.
+/// Builds a commit whose second condition is invalid. The callback `error` builds the expected error from the field's
+/// full path, which is `conditions[1].` followed by `field`.
 fn bad_condition(
     name: &'static str,
     condition: Condition,

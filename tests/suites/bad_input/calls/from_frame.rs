@@ -1,4 +1,5 @@
-//! Converts the body of a session frame to the unary call of the same method, so that one table serves both.
+//! Converts the body of a session frame to the unary call of the same method, so that one list of invalid requests
+//! tests both frames and calls.
 
 use bytes::Bytes;
 use conclave_proto::methods::Call;

@@ -27,7 +27,8 @@ pub const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 const FUTURE_REVISION: u64 = 1 << 40;
 
-/// An invalid watch that gets the same error as a stream and as a session's subscription.
+/// An invalid watch request with its name and expected error. The error is the same for a `WatchEntries` stream and for
+/// a subscription in a session.
 pub type WatchMistake = (&'static str, WatchEntriesRequest, Expected);
 
 pub fn table() -> Vec<Call> {

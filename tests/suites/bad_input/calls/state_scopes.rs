@@ -61,7 +61,7 @@ pub fn denied_requests() -> Vec<(Rights, Mistake)> {
     all
 }
 
-/// Returns watches, each with permissions that do not allow it.
+/// Returns watch requests, each paired with permissions under which the request must be denied.
 pub fn denied_watches() -> Vec<(Rights, WatchMistake)> {
     let outside_scope = [
         ("watch a prefix outside the scope", watch(ROOM, "secrets/", ""), needs_read("prefix")),

@@ -23,7 +23,8 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
     all
 }
 
-/// Returns the invalid watches as subscriptions. They must get the same errors as the streams.
+/// Returns the invalid `WatchEntries` requests, each converted to a session's `Subscribe` frame. Each frame must get
+/// the same error as the streaming call.
 pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     let other_room = ("watch the entries of another room", watch(OTHER_ROOM, "", ""), request_names_other_room_error());
     let watches = watch_mistakes().into_iter().chain([other_room]);

@@ -50,7 +50,8 @@ async fn invalid_commit_is_refused_and_changes_nothing(place: &Fixture) -> Resul
     check_revision_is_still(place, OTHER_ROOM, other_room_revision).await
 }
 
-/// Sends a receive as a write. `CommitWrite` has no field for it, so the test uses a field number that is not defined.
+/// Sends a commit that has a `ReceiveItems` request as one of its writes. `CommitWrite` has no field for that request,
+/// so the test uses an undefined field number.
 async fn write_of_an_unknown_kind_is_refused(place: &Fixture) -> Result<()> {
     const WRITES_FIELD: u32 = 3;
     const UNDEFINED_FIELD: u32 = 99;
@@ -67,7 +68,8 @@ async fn write_of_an_unknown_kind_is_refused(place: &Fixture) -> Result<()> {
     check_revision_is_still(place, room, before).await
 }
 
-/// The error has no `index`, because the mistake is in no single condition or write.
+/// Checks that a commit is refused if it reuses a request id with other content. The error has no `index` field,
+/// because no single condition or write is at fault.
 async fn request_id_reused_with_other_content_is_refused(place: &Fixture) -> Result<()> {
     let room = "rooms/reused-commit-id";
     make_room(&place.client, room).await?;

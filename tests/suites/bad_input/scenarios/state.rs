@@ -74,7 +74,7 @@ async fn add_to_a_non_integer_is_refused(place: &Fixture) -> Result<()> {
         checked.with_context(|| format!("the value {}", value.escape_ascii()))?;
         ensure!(value_of(place, room, "counter").await? == value, "a refused add changed the value");
     }
-    // A value that `echo` wrote ends with a newline.
+    // An add must accept a number with a trailing newline, because values written with `echo` have one.
     session.put_entry(put(room, "counter", "41\n")).await?;
     ensure!(session.add_to_entry(add(room, "counter", 1)).await?.sum == 42, "the sum is not 42");
     session.close().await;
@@ -142,7 +142,7 @@ async fn unusual_keys_are_kept_unchanged_and_apart(place: &Fixture) -> Result<()
         place.client.put_entry(put(room, key, (*key).to_owned())).await.with_context(|| format!("put {key:?}"))?;
     }
 
-    // With one entry per page, each key but the last also passes through a page token.
+    // List one entry per page, so that every key but the last is also encoded in a page token.
     let mut page_token = String::new();
     for key in &keys {
         let page = place.client.list_entries(ListEntriesRequest { page_size: 1, page_token, ..list(room, "") }).await?;

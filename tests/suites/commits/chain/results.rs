@@ -1,4 +1,4 @@
-//! Checks the room after the last stage has finished all items.
+//! Checks the room after the last stage of the chain of queues has processed all items.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;

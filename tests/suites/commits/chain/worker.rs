@@ -1,4 +1,5 @@
-//! The worker processes of the chain. Each receives a batch of items and finishes the batch with one commit.
+//! The worker processes of a test that passes items through a chain of queues. Each worker receives a batch of items
+//! and finishes the batch with one commit.
 
 use std::os::unix::process::parent_id;
 use std::time::Duration;
@@ -25,11 +26,14 @@ const ASSIGNMENT: &str = "CONCLAVE_CHAIN_WORKER";
 /// Lease of a delivery. It is about as long as a failover, so some workers lose their leases when a host is killed.
 const LEASE: Duration = Duration::from_secs(2);
 const RECEIVE_WAIT: Duration = Duration::from_secs(1);
-/// Number of batches into which the workers split a portion of items, so that all stages are busy at the same time.
+/// Number of batches into which the workers split one portion, which is the items that the test sends between two
+/// kills. Small batches keep all stages busy at the same time.
 const BATCHES_PER_PORTION: u64 = 32;
-/// Maximum number of items in a batch. The commit has one write for each item, and a commit may have 128 writes.
+/// Maximum number of items in a batch. A commit may have 128 writes, and a batch's commit needs one write per item,
+/// plus the send and the ack.
 const LARGEST_BATCH: u64 = 64;
-/// Start of the line that a worker logs when it may not commit because a delivery has ended.
+/// Start of the line that a worker logs when its commit is refused because the worker no longer holds one of the
+/// deliveries.
 const REFUSED: &str = "commit refused";
 
 /// The form in which a worker sends its requests. Each stage has one worker of each form.
@@ -64,7 +68,8 @@ impl Assignment {
 
 /// The processes of all workers. Dropping this value kills them.
 pub struct Workers {
-    /// The processes, ordered by stage and then by form.
+    /// The processes, ordered by stage. Within a stage, the worker that uses unary calls comes before the one that uses
+    /// session frames.
     processes: Vec<Process>,
     kills: usize,
 }
@@ -145,7 +150,8 @@ pub async fn run(assignment: Assignment) -> Result<()> {
         if deliveries.is_empty() {
             continue;
         }
-        // A retry after a lost connection is a new request. Only the acknowledgement keeps it from being applied twice.
+        // The cluster sees a retry after a lost connection as a new request. The commit is still not applied twice,
+        // because it fails if its deliveries were already acknowledged.
         match connection.request_with_retries(&commit_for(assignment.stage, &deliveries)?, &assignment).await {
             Ok(_) => {}
             Err(error) if error.reason == Some(ErrorReason::ConditionFailed) => eprintln!("{REFUSED}: {error}"),

@@ -17,7 +17,8 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{AGENTS, MESH};
 use crate::packages::{isolated_command, sources};
 
-/// Time limit for an expected journal entry. It exceeds the time for which an agent repeats a call.
+/// Time limit for an agent to write an expected journal entry. It is longer than the time for which an agent retries a
+/// call.
 const ENTRY_WITHIN: Duration = Duration::from_secs(60);
 /// Number of journal entries in the message of a failed test.
 const SHOWN_ENTRIES: usize = 60;
@@ -55,7 +56,7 @@ pub enum Event {
         task: String,
         report: String,
     },
-    /// The server refused `done` with `claim_lost`.
+    /// The agent reported a task as finished with the tool `done`, and the server refused with the error `claim_lost`.
     ClaimLost {
         task: String,
         report: String,
@@ -99,7 +100,7 @@ impl Agents {
         Ok(Agents { processes, unread, journal: Vec::new(), round_start: 0, suspend_file })
     }
 
-    /// Returns the entries that the test has read so far.
+    /// Returns the events that the test has read so far from the agents' output.
     pub fn journal(&self) -> &[Entry] {
         &self.journal
     }
@@ -130,7 +131,8 @@ impl Agents {
         Ok(kill_process(pid, Signal::CONT)?)
     }
 
-    /// Waits until an agent announces a call of the tool `wanted` for one of `tasks`. Returns the call's gateway.
+    /// Waits until an agent announces a call of the tool `wanted` for one of `tasks`. Returns the index of the gateway
+    /// that the call goes to.
     pub async fn wait_for_call(&mut self, wanted: &str, tasks: &[String]) -> Result<usize> {
         let gateway = |entry: &Entry| match &entry.event {
             Event::Calling { tool, task, gateway } if tool == wanted && tasks.contains(task) => Some(*gateway),
@@ -139,12 +141,13 @@ impl Agents {
         self.find_or_wait(&format!("an agent to call {wanted}"), gateway).await
     }
 
-    /// Returns the first matching entry of this round, and waits for one if there is none yet.
+    /// Returns the first matching journal entry since the last `begin_round` call. Waits for such an entry if there is
+    /// none yet.
     pub async fn wait_for(&mut self, what: &str, matches: impl Fn(&Entry) -> bool) -> Result<Entry> {
         self.find_or_wait(what, |entry| matches(entry).then(|| entry.clone())).await
     }
 
-    /// Waits until every agent has a matching event in this round.
+    /// Waits until every agent has reported an event that satisfies `matches` in the current round of the test.
     pub async fn wait_for_each(&mut self, what: &str, matches: impl Fn(&Event) -> bool) -> Result<()> {
         for agent in AGENTS {
             self.wait_for(&format!("{agent} {what}"), |entry| entry.agent == agent && matches(&entry.event)).await?;

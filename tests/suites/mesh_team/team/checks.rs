@@ -10,7 +10,8 @@ use super::agents::{Entry, Event};
 use super::planner::Message;
 use super::{AGENTS, TASKS};
 
-/// Checks that the server accepted one `done` for each task, and that the task holds the report of that call.
+/// Checks that the server accepted exactly one `done` call for each task, and that the stored task holds the report
+/// sent with that call.
 pub fn each_task_was_done_once(journal: &[Entry], tasks: &[Value]) -> Result<()> {
     promise!(tasks.len() == TASKS, "{TASKS} tasks were added, and the server lists {}", tasks.len());
     for stored in tasks {
@@ -25,7 +26,8 @@ pub fn each_task_was_done_once(journal: &[Entry], tasks: &[Value]) -> Result<()>
     Ok(())
 }
 
-/// Checks that no report that was refused with `claim_lost` appears in an answer of the tool `status`.
+/// Checks that no task report that the server refused with `claim_lost` appears in `board`, which is an answer of the
+/// tool `status`.
 pub fn no_refused_report_is_on_the_board(journal: &[Entry], board: &Value) -> Result<()> {
     let agents = board["agents"].as_array().map(Vec::as_slice).unwrap_or_default();
     ensure!(!agents.is_empty(), "the board lists no agents: {board}");
@@ -53,7 +55,7 @@ pub fn each_question_was_answered_once(journal: &[Entry], stored: &BTreeMap<u64,
         );
         promise!(is_answered_once, "{question:?} has the answers {answers:?}");
     }
-    // The holder of a task asks each teammate once.
+    // For each task, the agent that holds it asks each teammate one question.
     let at_least = TASKS * (AGENTS.len() - 1);
     ensure!(questions.len() >= at_least, "the agents asked {} questions, fewer than {at_least}", questions.len());
     Ok(questions.len())

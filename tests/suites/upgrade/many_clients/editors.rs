@@ -32,7 +32,8 @@ impl Editors {
         let editor = |number: usize| {
             let document = number / EDITORS_PER_DOCUMENT;
             let (provider, path) = PROVIDERS[number % EDITORS_PER_DOCUMENT / GATEWAYS];
-            // The witness is the document's other editor with the same provider. It uses the other gateway.
+            // An edit counts as acknowledged once it reaches the editor's witness. The witness is the other editor that
+            // has the same document and provider, and it connects to the other gateway.
             let witness = number - number % GATEWAYS + (number + 1) % GATEWAYS;
             let url = format!("ws://{}/{path}/{}", gateways[number % GATEWAYS], room_id(document));
             json!({"provider": provider, "url": url, "document": document_path(document), "witness": witness})

@@ -66,7 +66,8 @@ async fn forward_connections(listener: TcpListener, target: watch::Receiver<Stri
     loop {
         let (mut client, _) = listener.accept().await?;
         let address = target.borrow().clone();
-        // An error closes the client's connection, so the client notices the error.
+        // The task's result is ignored. If forwarding fails, the task ends and closes the client's connection, which
+        // tells the client of the failure.
         connections.spawn(async move {
             let mut gateway = TcpStream::connect(address).await?;
             client.set_nodelay(true)?;

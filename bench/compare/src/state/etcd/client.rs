@@ -24,7 +24,7 @@ const MAX_RESPONSE_BYTES: usize = 40 << 20;
 /// Time limit for a status call. A member accepts connections but does not answer until it has joined its cluster.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// One connection to one member.
+/// One connection to one member of the etcd cluster.
 pub struct EtcdClient {
     channel: Channel,
     key_space: String,

@@ -65,7 +65,8 @@ pub struct TxnRequest {
     pub success: Vec<RequestOp>,
 }
 
-/// Tests for equality, which is the default of the omitted field `result`.
+/// A condition of an etcd transaction. This struct omits etcd's `result` field, so etcd uses the default comparison:
+/// equality.
 #[derive(Clone, Message)]
 pub struct Compare {
     #[prost(int32, tag = "2")]
@@ -112,12 +113,12 @@ pub struct WatchResponse {
     pub canceled: bool,
     #[prost(string, tag = "6")]
     pub cancel_reason: String,
-    /// Encoded `Event` messages, which [`CHANGE`] reads.
+    /// Encoded `Event` messages. [`CHANGE`] gives the field numbers for decoding them.
     #[prost(bytes = "bytes", repeated, tag = "11")]
     pub events: Vec<Bytes>,
 }
 
-/// The fields of `Event.kv`.
+/// The protobuf field numbers of the key, value and revision in etcd's `Event.kv`.
 pub const CHANGE: Layout = Layout { path: &[2], key: 1, value: 5, revision: 3 };
 
 #[derive(Clone, Message)]

@@ -65,7 +65,8 @@ impl Certificates {
 
 fn create(folder: &Path) -> Result<()> {
     fs::create_dir_all(folder)?;
-    // The CA is removed first and written last, so that the next start repeats an interrupted creation.
+    // The CA file marks the set of certificates as complete. Remove it first and write it last, so that the next start
+    // creates all certificates again if this run is interrupted.
     if folder.join(CA).exists() {
         fs::remove_file(folder.join(CA))?;
     }

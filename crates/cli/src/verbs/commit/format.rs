@@ -46,7 +46,8 @@ fn write_result_to_json(write: &v1::CommitWrite, result: &v1::WriteResult) -> Va
     fields
 }
 
-/// Describes the part of a write's result that only some kinds of write have.
+/// Describes the details that are specific to the kind of write: the sum of an add, the result of a delete, or the
+/// first item of a send. Returns `None` for other writes.
 fn summary(result: &v1::WriteResult) -> Option<String> {
     match result {
         v1::WriteResult { sum: Some(sum), .. } => Some(format!("sum {sum}")),

@@ -1,4 +1,4 @@
-//! Finds the nodes that an operator means by a name.
+//! Resolves the node names that an operator types to nodes in the cluster table.
 
 use std::net::IpAddr;
 
@@ -37,8 +37,8 @@ fn sorted_list(items: impl Iterator<Item = String>) -> String {
     items.join(", ")
 }
 
-/// Returns the nodes whose id, address, host name or first label is `name`. A removed node whose address now belongs to
-/// another node is found only by its id.
+/// Returns the nodes that `name` identifies: by id, address, host name, or the part of the host name before the first
+/// dot. A removed node whose address now belongs to another node is found only by its id.
 pub fn matching<'a>(table: &'a ClusterTable, name: &str) -> Vec<&'a Node> {
     if let Some(node) = name.parse::<NodeUuid>().ok().and_then(|id| table.node(id)) {
         return vec![node];
@@ -52,7 +52,7 @@ pub fn matching<'a>(table: &'a ClusterTable, name: &str) -> Vec<&'a Node> {
 fn is_name_of(name: &str, address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let short = match host.trim_matches(['[', ']']) {
-        // The first number of an IP address is not a name.
+        // Keep an IP address whole. Unlike a DNS name, it has no short form that ends at the first dot.
         ip if ip.parse::<IpAddr>().is_ok() => ip,
         _ => host.split_once('.').map_or(host, |(label, _)| label),
     };

@@ -14,7 +14,8 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until `nodes` hold no replicas. `draining_since` is a table revision in which all of them are draining.
 pub async fn until_empty(client: &OperatorClient, nodes: &[&Node], draining_since: TableRevision) -> Result<()> {
-    // The reports run beside the wait, because a host that does not answer delays each report by seconds.
+    // Print the progress reports concurrently with the wait, so that they cannot delay it. A report takes seconds if a
+    // host does not answer.
     tokio::select! {
         done = watch_table(client, nodes, draining_since) => done,
         failed = keep_reporting(client, nodes) => failed,
@@ -34,7 +35,8 @@ async fn watch_table(client: &OperatorClient, nodes: &[&Node], draining_since: T
     }
 }
 
-/// True if none of `nodes` holds a replica. Fails if one of them was resumed, because its replicas then stay.
+/// True if none of `nodes` holds a replica. Fails if another command has cancelled the draining of one of them, because
+/// that node would never become empty.
 pub(super) fn are_empty(table: &ClusterTable, nodes: &[&Node]) -> Result<bool> {
     let mut entries = nodes.iter().filter_map(|node| table.node(node.node));
     if let Some(resumed) = entries.find(|node| matches!(node.state, NodeState::Joining | NodeState::Up)) {

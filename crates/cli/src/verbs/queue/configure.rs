@@ -25,7 +25,7 @@ pub async fn set_state(client: &Client, output: Output, target: &QueueArgs, stat
     change(client, output, target, settings).await
 }
 
-/// Opens a queue, creating it if it is missing.
+/// Sets a queue's state to active. Creates the queue if it does not exist.
 pub async fn open(client: &Client, output: Output, target: &QueueArgs) -> Result<()> {
     let settings = Some(v1::QueueSettings { state: Some(State::Active.into()), ..Default::default() });
     let update = v1::UpdateQueueRequest { name: name(target), settings: settings.clone(), ..Default::default() };

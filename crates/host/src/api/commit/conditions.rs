@@ -42,8 +42,8 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitCondition) -> Result<C
     })
 }
 
-/// Parses the name of a resource, and checks that the caller has `scope` for it. The result of a condition tells the
-/// caller something about the resource.
+/// Parses the name of a resource, and checks that the caller has `scope` for it. The check is needed because the result
+/// of a commit's condition reveals something about the resource.
 fn readable<T: Target>(ctx: &Context, name: &str, field: &str, scope: Scope) -> Result<T, Fault> {
     let target: T = resolve(ctx, name, field)?;
     scope::check(&ctx.claims, scope, target.resource())?;

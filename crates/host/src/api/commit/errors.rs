@@ -21,7 +21,8 @@ const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
 pub(super) struct PartName {
     list: &'static str,
     pub index: usize,
-    /// Name of the field that is set, or `None` if no known field is set.
+    /// Name of the condition's or write's `oneof` field that is set, such as `put_entry`; `None` if no known field is
+    /// set.
     kind: Option<&'static str>,
 }
 
@@ -102,7 +103,8 @@ impl Parts {
 
 fn condition_error(ctx: &Context, refusal: Refusal) -> Fault {
     let mut fault = refused(refusal);
-    // The field in that error belongs to a single write, and a commit's condition has no such field.
+    // `refused` names a field of a standalone write request. A commit's condition has no such field, so remove the
+    // name.
     fault.metadata.remove("field");
     match refusal {
         Refusal::RevisionTooOld { kept_after } => Fault::revision_too_old("since_revision", kept_after.0),
@@ -126,7 +128,7 @@ fn write_error(refusal: Refusal) -> Fault {
         Refusal::DeliveryUnknown { index }
         | Refusal::DeliveryStale { index }
         | Refusal::DeliveryAlreadyDone { index } => fault.with("field", format!("deliveries[{index}]")),
-        // The field in these errors is a limit of the room, and not a field of the write.
+        // Remove `field` from these errors, because it names a limit of the room and not a field of the write.
         Refusal::TooManyEntries { .. } | Refusal::StateTooLarge { .. } => {
             fault.metadata.remove("field");
             fault

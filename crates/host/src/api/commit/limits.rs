@@ -42,8 +42,8 @@ fn check_sum(
     Err(Fault { message, ..Fault::too_large(field, limit, actual) }.with("index", index))
 }
 
-/// Returns the number of records that a write touches. A list that is too long for any single write counts only up to
-/// that limit, so that the write's own check reports the list.
+/// Returns the number of records that a write touches, capped at `MAX_BATCH_ITEMS`. The cap lets a write with too many
+/// items fail its own validation, whose error names the list that is too long.
 fn records(write: &v1::CommitWrite) -> usize {
     let count = match &write.kind {
         Some(Kind::SendItems(send)) => send.items.len(),

@@ -1,9 +1,10 @@
 //! Checks the document updates of a commit, after all its other parts.
 //!
-//! The leader keeps a state vector for each document that includes the updates in flight, and checks the updates of
-//! editors against it. An update that is included there and then refused makes that vector wrong until the refusal
-//! arrives. So the leader first tries the commit's other parts on a snapshot, and includes the updates only if that
-//! trial succeeds. Otherwise it checks no clocks until the commit is answered. The commit is proposed either way.
+//! For each document, the leader keeps a state vector that includes the updates in flight. The leader checks editors'
+//! updates against that vector. If the vector includes an update whose commit is then refused, the vector is wrong
+//! until the refusal arrives. So the leader first tries the commit's other parts on a snapshot, and adds the commit's
+//! updates to the vector only if that trial succeeds. If the trial fails, the leader checks no update against the
+//! vector until the commit is answered. The leader proposes the commit either way.
 
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};
@@ -14,7 +15,8 @@ use crate::documents::{InFlightUpdate, Outlook, PushRequest};
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Checks each update, and inserts its operation into `commit` at the index in its name.
+/// Checks each document update, and inserts its operation into the writes of `commit`, at the index that its `PartName`
+/// holds.
 pub(super) async fn admit(
     ctx: &Context,
     request_id: &str,
@@ -30,8 +32,9 @@ pub(super) async fn admit(
         if !is_retry && succeeds_on_snapshot(ctx, commit)? { Outlook::LikelyApplied } else { Outlook::Doubtful };
     for (name, mut update) in updates {
         if is_retry {
-            // The first attempt may have created a document that has since been deleted. The retry must get the original
-            // response, and not be refused as a copy of the deleted document.
+            // The first attempt may have created a document that has since been deleted. The retry would then look like
+            // an upload of that deleted document, and be refused. Setting `create` avoids the refusal, so that the
+            // retry gets the original response.
             update.create = update.create.or(Some(true));
         }
         let admitted = ctx.leading.documents.admit_in_commit(&ctx.shard, update, outlook).await;

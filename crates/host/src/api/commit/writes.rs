@@ -56,7 +56,8 @@ pub(super) async fn admit(ctx: &Context, asked: v1::CommitWrite) -> Result<Admit
     }
 }
 
-/// Builds the operation that `request` would propose as a call of its own.
+/// Builds the operation for one write of a commit. It is the same operation that `request` would produce as a
+/// standalone call.
 async fn operation<R: Handler>(ctx: &Context, request: R, name_field: &str) -> Result<AdmittedWrite, Fault> {
     let target = authorized_target(ctx, &request, name_field)?;
     match request.admit(ctx, target).await? {

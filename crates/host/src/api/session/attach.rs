@@ -60,8 +60,8 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Resumes a session. If the room does not know the session, this function starts a new session instead, unless the
-/// client would lose state.
+/// Resumes a session. If the room does not know the session, starts a new session instead. If the client still waits
+/// for replies (`unanswered`) from such an unknown session, fails, because those replies are lost.
 async fn resume(
     leading: &LeaderState,
     secrets: &Secrets,

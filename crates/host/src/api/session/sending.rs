@@ -25,8 +25,8 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends all events up to `revision` for the subscriptions that have caught up, on this host or on the session's
-    /// previous host.
+    /// Sends all events up to `revision` for each subscription that has caught up. A subscription that caught up on the
+    /// session's previous host counts too.
     ///
     /// This function cannot deadlock with the session's other work:
     ///
@@ -35,7 +35,7 @@ impl Session {
     /// - A subscription may wait for a permit to send a large document. Another subscription of the same session holds
     ///   that permit, and this function polls both.
     ///
-    /// A client that does not read delays only its own replies, and only until its stream ends.
+    /// If a client stops reading, only that client's replies are delayed, and only until its stream ends.
     pub(super) async fn send_events_upto(&mut self, revision: u64) -> Result<(), End> {
         if self.subscriptions.is_empty() || revision == 0 {
             return Ok(());

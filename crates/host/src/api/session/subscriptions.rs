@@ -42,7 +42,7 @@ pub struct Subscriptions {
 
 struct Subscription {
     id: u64,
-    /// `None` while the feed is being opened.
+    /// The source of the subscription's events. `None` while it is being opened.
     feed: Option<Feed>,
     /// Flow-control credit received while the feed was being opened.
     credit: u32,
@@ -59,7 +59,7 @@ pub struct Reserved {
     id: u64,
 }
 
-/// Result of opening a subscription's feed.
+/// Result of opening the event source (`Feed`) of a subscription.
 pub struct Opened {
     pub reserved: Reserved,
     pub feed: Result<Feed, Fault>,
@@ -137,7 +137,7 @@ impl Subscriptions {
         }
     }
 
-    /// True if a feed may have an element to send.
+    /// True if a subscription may have events or a marker to send.
     pub fn is_pending(&self) -> bool {
         self.pending
     }
@@ -154,8 +154,8 @@ impl Subscriptions {
         next
     }
 
-    /// Returns the next batch of events or marker that the client must receive before a reply with revision `upto`.
-    /// Only subscriptions that have caught up or were resumed can delay a reply.
+    /// Returns the next event batch or marker that the client must receive before it gets a reply with revision `upto`.
+    /// Only a subscription that has caught up or was resumed can hold back a reply in this way.
     pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
         self.next_element_matching(|subscription| subscription.must_send_events_before_reply(upto))
     }

@@ -187,7 +187,7 @@ fn clock_check_is_skipped_when_a_document_has_too_many_yjs_clients() {
     assert!(admitted.known.is_none());
 }
 
-/// One step of the property test, acting on the document at the path.
+/// One step of the property test. All steps act on the same document path.
 #[derive(Debug, Clone)]
 enum Step {
     Push {

@@ -36,7 +36,7 @@ struct Shown<T> {
     check_at: Timestamp,
 }
 
-/// The newest awareness of each source.
+/// The newest awareness of each sender in each document.
 #[derive(Debug)]
 pub struct Sources<T> {
     documents: HashMap<Document, BTreeMap<u64, Shown<T>>>,
@@ -56,7 +56,8 @@ impl<T> Default for Sources<T> {
 }
 
 impl<T> Sources<T> {
-    /// Stores a source's latest awareness, of size `bytes`. Returns the sources that were evicted to make space.
+    /// Stores the latest awareness state of a sender (`source`). The state's size is `bytes`. Returns the senders that
+    /// were evicted to make space.
     pub fn show(
         &mut self,
         now: Timestamp,
@@ -115,7 +116,8 @@ impl<T> Sources<T> {
         Some((source, value))
     }
 
-    /// Removes a session's awareness from all documents. `number` identifies the session as a sender of awareness.
+    /// Removes a session's awareness from all documents. `number` is the sender number under which the session's
+    /// awareness is stored.
     pub fn remove_session_awareness(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
         let documents = self.sessions.get(&session).cloned().unwrap_or_default();
         documents.into_iter().filter_map(|document| self.hide(Source { document, number })).collect()

@@ -79,14 +79,16 @@ impl Backlog {
 
     fn push(&mut self, item: Item) {
         if let Item::Update(Update { state: true, .. }) = item {
-            // A compacted state can be large, so never buffer several of them to complete a commit.
+            // Stop accepting events beyond the buffer's limit, even to complete a commit. A document's compacted state
+            // can be large, so the buffer must not collect several of them.
             self.accepts_upto = Revision(0);
         }
         self.bytes += item.bytes();
         self.items.push_back((item, Revision(0)));
     }
 
-    /// Lets the buffer accept the remaining events of the commit to which its newest event belongs.
+    /// If the newest buffered event belongs to a commit, lets the buffer accept the remaining events of that commit
+    /// too.
     pub fn accept_rest_of_commit(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
         if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.replaces_history()) {
             self.accepts_upto = commits.commit_revision(newest.revision())?;

@@ -60,12 +60,14 @@ enum Phase {
     Following,
 }
 
-/// The updates that were read from storage, and the document's revision and state vector after them.
+/// The updates that were read from storage, with the revision and the state vector that the document has after those
+/// updates.
 struct Sending {
     backlog: Backlog,
     revision: Revision,
     vector: Bytes,
-    /// True if the updates are the single updates after a revision, so that the subscriber can resume after any of them.
+    /// True if the subscriber can resume after any of the updates. False if the updates answer a state vector or
+    /// include a compacted state.
     is_resumable: bool,
     _turn: DocumentPermit,
 }
@@ -209,8 +211,9 @@ impl DocumentFeed {
         Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn }))
     }
 
-    /// Returns the next batch of the updates that were read from storage. After a state vector or with a compacted state,
-    /// only the last batch carries a new cursor.
+    /// Returns the next batch of the updates that were read from storage. If the updates answer a state vector or
+    /// include a compacted state, the subscriber cannot resume between them. Only the last batch then advances the
+    /// subscriber's cursor.
     fn send(&mut self, mut sending: Sending) -> (Phase, Option<Element>) {
         let next = sending.backlog.next();
         let (phase, sent) = match sending.backlog.revision_before_first_buffered_event() {
@@ -270,7 +273,7 @@ impl DocumentFeed {
         }
     }
 
-    /// Returns the error for a feed whose document or room was deleted.
+    /// Returns the error that ends this subscription after its document or room was deleted.
     fn ended(&self) -> Fault {
         match self.at.revision() {
             Ok(_) => self.gone(),

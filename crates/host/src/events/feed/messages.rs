@@ -64,7 +64,8 @@ impl MessagesFeed {
         }
     }
 
-    /// Reads the next batch of messages or marker from storage. Returns `None` once the subscriber has caught up.
+    /// Reads the next batch of messages from storage, or returns a gap marker if the next messages were already
+    /// trimmed. Returns `None` once the subscriber has caught up.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
         let (tables, group, room) = (self.at.shard.snapshot_tables(), self.at.shard.group_id(), self.at.room);
         let revision = read::revision(&tables, group, room).map_err(broken)?.ok_or_else(|| self.at.room_not_found())?;
@@ -92,8 +93,8 @@ impl MessagesFeed {
         }
     }
 
-    /// Reads one batch of the messages after `after`, plus the remaining messages of a commit in which the batch ends.
-    /// Also returns the revision up to which all messages were read.
+    /// Reads one batch of the messages after `after`. If the batch ends in the middle of a commit, reads the rest of
+    /// that commit's messages too. Also returns the revision up to which all messages were read.
     fn read_whole_commits(
         &self,
         tables: &SnapshotTables,

@@ -92,9 +92,9 @@ impl RoomFeed {
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
                     let batch = match self.index_of_first_rename_into_accessible_path(&taken) {
-                        // A rename moved a document to a path that this subscriber may open. The subscriber needs the
-                        // document's content before the rename event. Send only the events before the rename, and read
-                        // the rest from storage.
+                        // A rename moved a document to a path that this subscriber may open. The subscriber must get
+                        // the document's content before it gets the rename event. So send only the events before the
+                        // rename now, and then catch up from storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])

@@ -7,11 +7,12 @@
 //!                                   if the changes after the cursor are no longer kept
 //! ```
 //!
-//! The cursor moves to a snapshot's revision only with its last part. A watcher that resumes in the middle of a
-//! snapshot therefore gets a new one.
+//! The watcher's cursor advances to a snapshot's revision only when the last part of the snapshot is sent. A watcher
+//! that resumes in the middle of a snapshot therefore gets a new snapshot.
 //!
-//! While a snapshot is sent, the feed buffers the new changes of the selected keys. Otherwise, in a busy room, storage
-//! could have dropped those changes by the end of every long snapshot, and the watcher would never become live.
+//! While a snapshot is sent, this reader buffers the new changes of the watched keys. Without the buffer, a busy room
+//! could drop those changes from storage before a long snapshot ends. The watcher would then need one snapshot after
+//! another, and never catch up.
 
 mod snapshot;
 
@@ -60,14 +61,15 @@ pub struct StateFeed {
 
 enum Phase {
     NeedsSnapshot,
-    /// The buffer is `None` once it lacks a change.
+    /// The feed is sending a snapshot, and buffers the changes that follow it. The buffer becomes `None` once it has
+    /// missed a change.
     Snapshot(Snapshot, Option<Buffer>),
     BufferedChanges(Buffer),
     StoredChanges,
     LiveChanges,
 }
 
-/// The selected changes that were published after a snapshot's revision.
+/// The changes of the watched keys that were published after a snapshot's revision.
 #[derive(Default)]
 struct Buffer {
     events: VecDeque<Arc<PublishedEvent>>,
@@ -76,12 +78,12 @@ struct Buffer {
     read_to: Revision,
 }
 
-/// The result of one read from the hub.
+/// The result of one read from the hub, the leader's in-memory buffer of recent events.
 enum Published {
     Nothing,
     /// The selected changes, and the highest revision of any event that was read.
     Changes(Vec<Arc<PublishedEvent>>, Revision),
-    /// The hub dropped events before the feed read them.
+    /// The in-memory buffer of recent events dropped some events before this feed read them.
     Missed,
 }
 
@@ -132,7 +134,8 @@ impl StateFeed {
                 },
                 Phase::BufferedChanges(buffer) => {
                     let mut batch = EventBatch::default();
-                    // The cursor is ahead of the next event only while that event belongs to a commit in the batch.
+                    // A full batch still takes the rest of its last commit. The commit's first event moves the cursor
+                    // to the commit's last revision, so the commit's other events are at or below the cursor.
                     while let Some(event) =
                         buffer.events.pop_front_if(|next| batch.len() < ELEMENT_BYTES || next.revision <= self.cursor)
                     {
@@ -178,7 +181,8 @@ impl StateFeed {
     /// Starts sending a snapshot of the watched entries. If the watcher has a cursor, returns a `Gap`, which tells the
     /// watcher that the changes up to the snapshot are skipped.
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
-        // The snapshot will include everything published so far, so skip it. The buffer then starts without a hole.
+        // Skip the events published so far, because the snapshot will include their changes. The buffer then collects
+        // all later events without a gap.
         self.read_hub(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
@@ -220,7 +224,8 @@ impl StateFeed {
         Ok(())
     }
 
-    /// Reads the next selected changes from the hub. Skips those up to revision `after`, which the watcher has.
+    /// Reads the next changes of the watched keys from the in-memory event buffer. Skips changes up to revision
+    /// `after`, because the watcher already has them.
     fn read_hub(&mut self, after: Revision) -> Result<Published, Fault> {
         let (mut read_to, mut events) = (after, Vec::new());
         let is_wanted = |event: &PublishedEvent| {
@@ -238,7 +243,7 @@ impl StateFeed {
             Taken::Some => Ok(Published::Changes(events, read_to)),
             Taken::Ended => Err(self.at.room_not_found()),
             Taken::Behind { .. } => {
-                // A request for progress may be among the missed events.
+                // The missed events may include a `Progress` event, so send a new one if the watcher wants such events.
                 self.owes_progress = self.wants_progress;
                 Ok(Published::Missed)
             }

@@ -28,8 +28,8 @@ impl DocumentMemoryPermits {
 
     /// Acquires a permit if one is free. A subscription that gets no permit tries again when the stream next polls it.
     ///
-    /// Releasing a permit needs to wake no task. A subscription releases its permit only when it returns a batch of
-    /// events, and the stream polls its subscriptions again after every batch.
+    /// No task has to be woken when a permit is released. A subscription releases its permit only when it returns a
+    /// batch of events, and the stream polls all its subscriptions again after every batch.
     pub fn take(&self) -> Option<DocumentPermit> {
         self.0.clone().try_acquire_owned().ok()
     }

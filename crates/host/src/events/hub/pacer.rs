@@ -5,41 +5,44 @@
 //!
 //! While a channel is busy, its listeners are woken in *rounds*. A round wakes each listener once, a few at a time, so
 //! that other work on the host can run in between. The more batches the listeners took in one round, the longer the
-//! next round is. Listeners whose filter accepts no event take no batch, so they delay nobody. Events in a quiet
-//! channel, or for a few listeners, are not delayed.
+//! next round is. Listeners whose filter accepts no event take no batch, so they do not lengthen the next round. Events
+//! are not delayed if the channel is quiet or if only a few listeners want them.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Time that each batch adds to the next round.
+/// Time by which the next round of wake-ups gets longer for each batch of events that listeners took in this round.
 const TIME_PER_BATCH: Duration = Duration::from_micros(200);
-/// Maximum length of a round, which is also the longest time that an event is delayed.
+/// Maximum length of a round, in which each listener of a busy channel is woken once. This is also the longest time
+/// that an event is delayed.
 pub const MAX_ROUND: Duration = Duration::from_millis(20);
-/// Time between two groups of listeners in a round. No round is shorter than one step.
+/// Pause between waking one group of listeners and the next. A round, which wakes every listener once, lasts at least
+/// this long.
 pub const STEP: Duration = Duration::from_millis(2);
-/// Size of the published events at which all listeners are woken at once. Large events thus cannot overflow the ring
-/// buffer during a round.
+/// Total size of the waiting events at which all listeners are woken at once, instead of a few at a time. Without this
+/// limit, large events could overflow the ring buffer before the last listeners are woken.
 const MAX_WAITING_BYTES: usize = super::RING_BYTES / 8;
 
 /// How the listeners learn of newly published events.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Wake {
     AllNow,
-    /// The caller must wake the listeners in this many groups, one [`STEP`] apart, and then call
-    /// [`Pacer::round_ended`].
+    /// The caller must split the listeners into `steps` groups and wake one group every [`STEP`]. Afterwards it must
+    /// call [`Pacer::round_ended`].
     InRound {
         steps: u32,
     },
-    /// The caller has nothing to do: no events wait, or the task that runs the rounds will wake the listeners.
+    /// The caller need not wake any listener: either no events are waiting, or a background task is already waking the
+    /// listeners in rounds.
     Nobody,
 }
 
 #[derive(Debug, Default)]
 pub struct Pacer {
-    /// The last time at which all listeners were woken or a round began.
+    /// The last time at which all listeners were woken at once, or at which a round of gradual wake-ups began.
     since: Option<Instant>,
-    /// Number of batches that listeners took after `since`.
+    /// Number of event batches that listeners have read after the time `since`.
     batches: u32,
     /// Size of the events that were published after `since`.
     bytes: usize,
@@ -67,7 +70,8 @@ impl Pacer {
         self.begin(now, if is_busy && self.bytes < MAX_WAITING_BYTES { steps } else { 0 })
     }
 
-    /// Returns how to wake the listeners for the events that were published during the round.
+    /// Records the end of a round, in which each listener is woken once. Returns how to wake the listeners for the
+    /// events that were published during that round.
     pub fn round_ended(&mut self, now: Instant) -> Wake {
         if self.bytes == 0 {
             self.is_in_round = false;
@@ -92,7 +96,8 @@ mod tests {
 
     const MAX_STEPS: u32 = (MAX_ROUND.as_millis() / STEP.as_millis()) as u32;
 
-    /// Returns a pacer that woke its listeners at the returned time, after which they took `batches` batches.
+    /// Returns a pacer and the time at which it woke its listeners. Since that time, the listeners have taken `batches`
+    /// batches of events.
     fn after_wake(batches: u32) -> (Pacer, Instant) {
         let (mut pacer, now) = (Pacer::default(), Instant::now());
         assert_eq!(pacer.published(now, 100), Wake::AllNow);

@@ -194,7 +194,8 @@ async fn listener_is_woken_by_an_event_published_before_it_started_waiting() {
     assert!(listening.is_pending());
 }
 
-/// Joins 1,000 listeners to the channel, and lets each read one event through the filter `wanted`.
+/// Joins 1,000 listeners to the channel, publishes one event, and lets each listener read. The listeners' filters
+/// accept the event only if `wanted` is true.
 fn crowd_that_has_read(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
     let join = |wake: Arc<Notify>| (hub.join(ROOM, channel, Listener::Anonymous, wake.clone()), wake);
     let mut crowd: Vec<_> = std::iter::repeat_with(Arc::default).take(1_000).map(join).collect();

@@ -1,4 +1,4 @@
-//! Wakes the listeners of a channel after events were published: at once, or in rounds.
+//! Wakes the listeners of a channel after events were published: either all at once, or a few at a time (a round).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -8,13 +8,14 @@ use tokio::time::{Instant, sleep_until};
 use super::pacer::{self, Wake};
 use super::{ChannelState, Member};
 
-/// Wakes every listener, including those that wait for their turn in a round.
+/// Wakes every listener at once, including the listeners whose wake-up was delayed to form larger batches.
 pub(super) fn all(members: &[Arc<Member>]) {
     mark_pending(members);
     wake_pending(members);
 }
 
-/// Wakes the listeners that had read all earlier events. In a channel without pacing, the others are awake already.
+/// Wakes the listeners that had read all earlier events. Use it only for a channel that never delays wake-ups: there,
+/// listeners with unread events have been woken already.
 pub(super) fn idle(members: &[Arc<Member>]) {
     for member in members {
         if !member.pending.swap(true, Ordering::AcqRel) {
@@ -25,7 +26,8 @@ pub(super) fn idle(members: &[Arc<Member>]) {
 
 /// Makes newly published events of size `bytes` readable, and wakes the listeners when the channel's [`pacer`] says so.
 pub(super) fn with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
-    // Mark the listeners before asking the pacer, so that a round that is in progress sees the marks.
+    // Mark the listeners as having pending events before asking the pacer when to wake them. If listeners are already
+    // being woken a few at a time, the pacer starts nothing new, so the running task must see the marks.
     mark_pending(members);
     let decision = state.ring.lock().pacer.published(Instant::now(), bytes);
     match decision {

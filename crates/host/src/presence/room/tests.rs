@@ -127,8 +127,8 @@ fn attaching_under_a_name_in_use_is_refused() {
         session_attach_request("ada", BOB),
         unary_attach_request("ada", None),
         unary_attach_request("ada", Some(uid(9))),
-        // Even with `replace`, a client cannot take a name from a participant that a differently named token attached.
-        // This conflict can really occur: tokens named `a` and `a#x` may both attach as `a#x`.
+        // Even with `replace`, a client cannot take a participant name that was attached with a token of another
+        // identity. This conflict can really occur: tokens with the identities `a` and `a#x` may both attach as `a#x`.
         AttachRequest { identity: name("eve"), replace: true, ..session_attach_request("ada", BOB) },
     ];
     for attaching in refused {

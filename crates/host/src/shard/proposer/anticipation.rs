@@ -29,11 +29,11 @@ pub(super) struct Anticipation {
     next_send: Option<Instant>,
     longest_wait: Duration,
     waiting_until: Option<Instant>,
-    /// Backoff counter. The counter rises when a log entry waits for a send that does not arrive. The counter falls,
-    /// more slowly, when the send arrives in time.
+    /// Backoff counter. It rises when the proposer delays a log entry for an expected queue send that does not arrive.
+    /// It falls, more slowly, when the expected send arrives in time.
     penalty: u32,
-    /// Number of upcoming log entries that are proposed without waiting for a send, as backoff after a failed
-    /// prediction.
+    /// Number of upcoming log entries that the proposer will not hold back for an expected send. This is the backoff
+    /// after an expected send did not arrive.
     skipped_waits: u32,
 }
 

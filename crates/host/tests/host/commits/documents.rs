@@ -133,7 +133,8 @@ async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
     ada.commit(commit([push(NOTES, fitting)])).await.unwrap();
 }
 
-/// Sends a commit as a resent frame whose first attempt never arrived, and returns the reason of its error.
+/// Resumes a session and sends a commit under a sequence number that counts as resent, although the host never saw a
+/// first attempt. Returns the reason with which the host refuses the commit.
 async fn refusal_of_resent_commit(ada: &Caller, updates: Vec<Bytes>) -> ErrorReason {
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, requests::put("lock", "ada").into_body());

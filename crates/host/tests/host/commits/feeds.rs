@@ -29,7 +29,8 @@ async fn check_resuming_after_each_batch(cluster: &Cluster, history: &History, f
     }
 }
 
-/// Checks the batches of readers that start after all commits were made, and that resume on the same leader.
+/// Checks the event batches of readers that start only after all commits were made. Also checks that a reader can
+/// resume after each batch, on the same leader.
 async fn check_catching_up(feeds: &[Feed]) {
     let (cluster, ada) = with_lab().await;
     let mut history = History::with_document(&ada).await;
@@ -42,7 +43,8 @@ async fn check_catching_up(feeds: &[Feed]) {
     }
 }
 
-/// Checks the batches of readers that are live before the first commit, and that resume on a new leader.
+/// Checks the event batches that readers of `feeds` receive: first live, as the commits happen, and then when the
+/// readers resume on a new leader.
 async fn check_live_and_on_a_new_leader(feeds: &[Feed]) {
     let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
     let mut history = History::with_document(&ada).await;
@@ -109,7 +111,8 @@ async fn page_of_entry_changes_exceeds_its_size_to_end_with_a_whole_commit() {
         let mut pages = Vec::new();
         while pages.is_empty() || !request.page_token.is_empty() {
             let page = ada.state().list_entry_changes(ada.request(request.clone())).await.unwrap().into_inner();
-            // A page has a token instead of a cursor, so take the revision with which its last commit ends.
+            // The check needs a cursor for each page, but a page has only a page token. Use the last revision of the
+            // page's last commit as the cursor.
             let cursor = page.events.last().map_or(0, |last| last.revision.max(last.commit_revision));
             pages.push(Batch { cursor, events: page.events });
             request.page_token = page.next_page_token;

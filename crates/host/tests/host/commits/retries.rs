@@ -9,10 +9,12 @@ use crate::cluster::THREE_HOSTS;
 use crate::documents::{TEXT, replica};
 use crate::state::{read, send_frame, with_lab, with_lab_on, write};
 
-/// Yjs client id of the commits' updates. A room recognises copies of deleted documents only by ids from 1,000.
+/// Yjs client id of the commits' updates. It must be at least 1,000, because a room ignores lower ids when it checks
+/// whether an update comes from a copy of a deleted document.
 const WORKER: u64 = 7_000;
 
-/// Returns a commit whose condition and acknowledgement succeed only once. It creates the entry and document `name`.
+/// Returns a commit that can succeed only once: it requires the entry `name` to be absent, and it acks a queue
+/// delivery. The commit creates an entry and a document, both called `name`.
 async fn commit_that_succeeds_once(ada: &Caller, name: &str) -> v1::CommitRequest {
     let (entry, document) = (format!("state/{name}"), format!("documents/{name}"));
     let writes = [

@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 use crate::documents::{TEXT, replica};
 use crate::state::with_lab;
 
-/// The scopes that commits can need, as the metadata `needs` of an error names them.
+/// The scopes that commits can need, spelled as in the metadata field `needs` of an error.
 const SCOPES: [&str; 8] = [
     "rooms.read",
     "queues.send",
@@ -24,7 +24,8 @@ const SCOPES: [&str; 8] = [
     "sync, not read-only",
 ];
 
-/// Returns a caller that has these scopes. It may also write the entry `own`, so that it can make a commit at all.
+/// Returns a caller that has these scopes. The caller may also write the entry `own`, because a commit needs at least
+/// one write.
 fn caller_with<'a>(cluster: &Cluster, ada: &Caller, scopes: impl IntoIterator<Item = &'a str>) -> Caller {
     let granted = |pattern: &str, read_only| GrantedPath { pattern: pattern.into(), read_only };
     let (mut rights, mut keys, mut paths) = (Rights::default(), vec![granted("own", false)], Vec::new());
@@ -45,9 +46,11 @@ fn caller_with<'a>(cluster: &Cluster, ada: &Caller, scopes: impl IntoIterator<It
     ada.claiming(Claims { rights, ..cluster.claims("bob") })
 }
 
-/// Checks that the commit fails at `field` with all other scopes, and that it succeeds with `scope` alone.
+/// Checks that the commit needs `scope`. A caller with all other scopes must get an error that names `field`, and a
+/// caller with only `scope` must succeed.
 async fn check_needs(cluster: &Cluster, ada: &Caller, request: v1::CommitRequest, scope: &str, field: &str) {
-    // A scope for writing includes the scope for reading, with whose name it starts.
+    // Leave out `scope` and any write scope that includes it. The name of such a write scope starts with the name of
+    // the read scope.
     let others = SCOPES.into_iter().filter(|other| !other.starts_with(scope));
     let before = ada.room_revision().await;
     let denied = caller_with(cluster, ada, others).commit(request.clone()).await;

@@ -159,8 +159,8 @@ async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
     let deleted = loop {
         match own.next().await.unwrap() {
             v1::ServerFrame { revision, body: Some(Body::DeleteDocument(_)), .. } => break revision,
-            // Any frame before the `DeleteDocument` reply must belong to subscription 1, because events precede the
-            // reply that has their revision.
+            // Any frame before the `DeleteDocument` reply must be an event of subscription 1. The host sends the events
+            // of a revision before the reply that carries that revision.
             frame => assert_eq!((frame.reply_to, frame.subscription), (0, 1), "{frame:?}"),
         }
     };

@@ -101,7 +101,7 @@ async fn queue_metrics_count_the_sends_acks_and_nacks_of_a_commit_unless_it_is_r
         requests::nack(JOBS, &leased[2..]),
     ];
     ada.commit(requests::commit(writes.clone())).await.unwrap();
-    // The second commit fails at its acknowledgement, which undoes its send.
+    // Repeat the commit. It now fails at its ack write, so its send is undone and must not be counted.
     assert_eq!(refusal(ada.commit(requests::commit(writes)).await), v1::ErrorReason::ConditionFailed);
 
     let (page, shard) = (page(&cluster).await, usize::from(cluster.shard_of("lab").0));

@@ -17,7 +17,8 @@ use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, THREE_HOSTS};
 
 const TTL_MS: u64 = 30_000;
-/// Longer than [`TTL_MS`], even after a leader has slowed its clock by a tenth to follow the other hosts.
+/// A wait after which an entry with [`TTL_MS`] has expired, even if the leader runs its clock 10% slow to align it with
+/// the other hosts' clocks.
 const PAST_TTL: Duration = Duration::from_secs(40);
 
 async fn write_with_ttl(ada: &Caller, key: &str, ttl_ms: u64) -> u64 {

@@ -28,7 +28,7 @@ async fn room_over_a_lowered_entry_limit_keeps_and_replaces_its_entries_but_crea
 async fn state_fills_exactly_to_its_byte_limit_and_accepts_more_after_an_entry_shrinks() {
     let (_cluster, ada) = with_lab().await;
     update_limits(StateLimits { max_bytes: MIB, ..Default::default() }).send(&ada).await.unwrap();
-    // Each key counts as one byte.
+    // Each key has one byte, so each entry counts as exactly `MAX_ENTRY_BYTES`.
     write_each(&ada, ["a", "b", "c", "d"], vec![b'v'; MAX_ENTRY_BYTES - 1]).await;
     assert_eq!(describe().send(&ada).await.unwrap().size_bytes, MIB);
     assert_refused(put("e", "").send(&ada).await, StateFull, "field", "max_bytes");

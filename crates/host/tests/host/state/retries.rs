@@ -1,4 +1,5 @@
-//! Tests that a repeated write takes effect once, and gets its first result without the previous entry.
+//! Tests that a retried write takes effect only once. The retry gets the result of the first attempt, but without the
+//! previous entry that `return_previous` asks for.
 
 use conclave_proto::v1::entry_condition::Kind as Condition;
 use conclave_proto::v1::{self, ErrorReason};
@@ -10,8 +11,8 @@ use crate::calls::Caller;
 type Writes = (v1::PutEntryRequest, v1::AddToEntryRequest, v1::DeleteEntryRequest);
 type Responses = (v1::PutEntryResponse, v1::AddToEntryResponse, v1::DeleteEntryResponse);
 
-/// Creates three entries, and returns a put, an add and a delete that ask for them as their previous entries. The
-/// condition of the put holds only for its first attempt.
+/// Creates three entries, and returns a put, an add and a delete, one for each entry. Each request sets
+/// `return_previous`. The condition of the put holds only for its first attempt.
 async fn prepare_writes(ada: &Caller) -> Writes {
     let revisions = write_each(ada, ["phase", "visits", "lock"], "40").await;
     (

@@ -11,7 +11,8 @@ use super::requests::{
 use super::watcher::Watcher;
 use super::{StateRequest, assert_refused, caller_limited_to, keys_of, send_frame, with_lab, write};
 
-/// Asserts that a call failed because the token does not cover the keys in this field.
+/// Asserts that a call failed because the token grants no access to the state keys that the request field `field`
+/// selects.
 #[track_caller]
 fn assert_denied<T>(result: Result<T, Status>, field: &str) {
     assert_refused(result, ErrorReason::ScopeMissing, "field", field);

@@ -1,4 +1,5 @@
-//! Tests watches that start with a snapshot, or that get one because they lack changes.
+//! Tests watches that start with a snapshot, or that get one because the changes that they missed are no longer
+//! available.
 
 use conclave_proto::v1::entry_change::Kind::{Deleted, Written};
 use conclave_proto::v1::watch_entries_response::Body;
@@ -33,7 +34,8 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
     let (revision, first) = watcher.snapshot_part().await;
     assert_eq!((revision, first.more, watcher.cursor), (revisions[MANY - 1], true, 0));
 
-    // The host cannot have read the last keys yet, because the watcher has stopped reading.
+    // The watcher has stopped reading the snapshot, so the host cannot yet have read the last keys, which the test now
+    // changes.
     write(&ada, "files/199", "replaced").await;
     delete("files/198").send(&ada).await.unwrap();
     let last_write = write(&ada, "files/200", "created").await;

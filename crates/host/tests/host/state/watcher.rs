@@ -1,4 +1,5 @@
-//! Reads the stream of `WatchEntries` or `WatchRoom`. Each method panics if another kind of element arrives.
+//! Reads the stream of `WatchEntries` or `WatchRoom`. Each method expects one kind of response, and panics if another
+//! kind arrives.
 
 use conclave_proto::v1;
 use conclave_proto::v1::event::Kind;
@@ -14,7 +15,7 @@ use crate::cluster::PATIENCE;
 
 pub struct Watcher {
     elements: BoxStream<'static, Result<v1::WatchEntriesResponse, Status>>,
-    /// The `revision` of the last element that was read.
+    /// The `revision` of the last response that was read from the stream.
     pub cursor: u64,
 }
 
@@ -24,7 +25,7 @@ impl Watcher {
         Ok(Watcher { elements: stream.boxed(), cursor: 0 })
     }
 
-    /// Opens a watch from a snapshot, and reads until it is live.
+    /// Opens a watch, and reads its initial snapshot and the `Live` marker that follows.
     pub async fn open_live(caller: &Caller, request: v1::WatchEntriesRequest) -> Watcher {
         let mut watcher = Watcher::open(caller, request).await.unwrap();
         watcher.snapshot().await;
@@ -48,7 +49,7 @@ impl Watcher {
         Watcher { elements: stream.map_ok(convert).boxed(), cursor: 0 }
     }
 
-    /// Returns the next element of any kind, or the error that ended the stream.
+    /// Returns the next message of the watch stream, whatever its kind, or the error that ended the stream.
     pub async fn next(&mut self) -> Result<Body, Status> {
         let next = timeout(PATIENCE, self.elements.next()).await.expect("the host is silent");
         let element = next.expect("a watch ends only with an error")?;
@@ -98,7 +99,7 @@ impl Watcher {
         (revision, self.complete_snapshot(revision, first).await)
     }
 
-    /// Reads the parts that follow the `first`, and returns the entries of all parts.
+    /// Reads the remaining parts of a snapshot whose first part is `first`, and returns the entries of all parts.
     pub async fn complete_snapshot(&mut self, revision: u64, first: v1::EntrySnapshot) -> Vec<v1::Entry> {
         let v1::EntrySnapshot { mut entries, mut part, mut more } = first;
         assert_eq!(part, 0);

@@ -32,7 +32,7 @@ async fn watch_from_a_revision_gets_the_stored_and_then_the_live_changes_of_its_
 
 #[tokio::test]
 async fn cursor_of_a_quiet_prefix_advances_while_other_keys_change() {
-    // A watcher's cursor may lag by 1,024 revisions.
+    // The host sends a watcher a new cursor once the watcher's cursor lags the room by 1,024 revisions.
     const OTHER_WRITES: u64 = 1_024;
     let (_cluster, ada) = with_lab().await;
     let mut watcher = Watcher::open_live(&ada, watch("quiet/", 0)).await;

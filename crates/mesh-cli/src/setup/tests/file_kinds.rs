@@ -1,4 +1,5 @@
-//! Every editor with every kind of file that people save.
+//! Tests the setup of every editor on many forms of existing configuration file, such as empty files and files with
+//! comments.
 
 use std::fs;
 
@@ -6,7 +7,8 @@ use super::{Home, read, write};
 use crate::editors::EDITORS;
 use crate::setup::{Format, Request};
 
-// In the samples, SERVERS stands for the editor's key and OURS for the name of our entry. Every comment says "keep".
+// In the sample files, SERVERS stands for the key under which the editor lists its MCP servers, and OURS for the name
+// of the entry that `setup` writes. Every comment in a sample contains the word "keep".
 const JSON_COMMON: &str = "// keep 1\n{\n  \"z\": \"größe\", /* keep 2 */\n  \"SERVERS\": {\n    // keep 3\n    \
                            \"other\": {\"command\": \"x\"} // keep 4\n  }\n}\n";
 const JSON_SAMPLES: [(&str, &str); 11] = [
@@ -37,7 +39,8 @@ const TOML_SAMPLES: [(&str, &str); 10] = [
     ("foreign dotted entry", "[SERVERS]\nOURS.command = \"foreign\"\n"),
 ];
 
-/// Calls `check` for each editor and sample, with a home folder that has the sample as the editor's file.
+/// Calls `check` for each editor and each sample text, with a home folder in which the editor's configuration file
+/// contains that text.
 fn for_each_sample(check: impl Fn(&Home, &Request, &str, &str)) {
     for editor in &EDITORS {
         let (common, special) = match editor.format {
@@ -63,7 +66,8 @@ fn for_each_sample(check: impl Fn(&Home, &Request, &str, &str)) {
     }
 }
 
-/// Returns the values of a file without the entry that `setup` writes, and without an empty list of servers.
+/// Parses an editor's configuration file, and removes the server entry that `setup` writes. Also removes the list of
+/// servers if it is then empty.
 fn other_values(request: &Request, text: &str) -> serde_json::Map<String, serde_json::Value> {
     let mut document = request.editor.format.read(text).unwrap().as_object().cloned().unwrap_or_default();
     if let Some(servers) = document.get_mut(request.editor.servers_key).and_then(|value| value.as_object_mut()) {

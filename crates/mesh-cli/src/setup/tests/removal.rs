@@ -1,4 +1,4 @@
-//! `--remove` after several runs of `setup` and after changes by the user.
+//! Tests `setup --remove` after several runs of `setup`, and after the user has edited the files.
 
 use std::fs;
 

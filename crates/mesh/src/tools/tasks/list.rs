@@ -14,7 +14,7 @@ use crate::tools::{Answer, Arguments, cut_to_fit, fields};
 const MAX_LISTED: usize = 50;
 /// Number of recently closed tasks of each state that a listing looks at.
 const MAX_SCANNED: usize = 1_000;
-/// Size to which a listing cuts details and reports. Claiming a task gives them whole.
+/// Size to which a listing shortens each task's details and report. An agent that claims the task gets the full texts.
 const LISTED_TEXT_BYTES: usize = 500;
 
 /// Lists open and claimed tasks by urgency, and then closed tasks, newest first.
@@ -52,7 +52,7 @@ pub(crate) async fn list(meshwork: &Meshwork, you: Option<&str>, arguments: &Arg
             for text in [&mut task.detail, &mut task.report].into_iter().flatten() {
                 *text = shorten(text, LISTED_TEXT_BYTES);
             }
-            // The task may have changed since it was picked.
+            // Apply the filter again, because the task may have changed since its id was selected for the listing.
             let state = board.state_of(&task.assignment);
             wanted(&task.assignment, state).then(|| show(board, &task, state))
         });

@@ -15,23 +15,28 @@ use crate::transaction::Transaction;
 
 /// Name of the counter of task ids.
 pub(super) const COUNTER: &str = "tasks";
-/// Time for which a task is kept if it is already too old when it closes. Lets a repeated `done` find it.
+/// Time for which a task is kept after it closes, if `KEPT_TASKS` newer tasks already exist. Without this delay the
+/// task would be deleted at once, and a retried `done` call could not find it.
 const OLD_TASK_TTL: Duration = Duration::from_secs(10 * 60);
-/// Maximum number of failed tasks that one call takes off the board.
+/// Maximum number of failed tasks that one call closes. A task has failed once its last allowed claim has ended without
+/// a result.
 const CLOSINGS_PER_CALL: usize = 20;
 
-/// Reads a task. Afterwards the board is at least as new as the task.
+/// Reads a task from the room. Also waits until the gateway's in-memory copy of the board has reached the task's
+/// revision.
 pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<Task>>> {
     if !crate::names::is_valid(id) {
         return Ok(None);
     }
     let Some(task) = meshwork.room.get::<Task>(&key::task(id)).await? else { return Ok(None) };
-    // An older board would lack the holder's `claims` record, and a new claim would look as if it had ended.
+    // Bring the gateway's in-memory records up to the task's revision. Older records could lack the `claims` record of
+    // the agent that has just claimed the task, and the claim would then look expired.
     meshwork.mirror.catch_up(task.revision, &meshwork.room).await?;
     Ok(Some(task))
 }
 
-/// Reads a task and its present state, and makes the transaction depend on both.
+/// Reads a task and its present state. Adds conditions to the transaction, so that it fails if either has changed by
+/// the time it commits.
 pub(super) async fn load_for_update(
     meshwork: &Meshwork,
     id: &str,
@@ -49,7 +54,8 @@ pub(super) async fn load_for_update(
     Ok((task, state))
 }
 
-/// Plans to write a task. A closed task moves from the board to the list of closed tasks.
+/// Adds the writes that store `task` to `transaction`. A closed task moves from the board of open and claimed tasks to
+/// the list of closed tasks.
 pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     let Task { id, assignment, .. } = task;
     if matches!(assignment.state, TaskState::Open | TaskState::Claimed) {
@@ -64,7 +70,8 @@ pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     transaction.delete(&key::assignment(id));
 }
 
-/// Plans to delete the task that becomes too old when task `number` is added, if that task is closed.
+/// Makes space for the new task `number`: adds the deletion of task `number - KEPT_TASKS` to the transaction, if that
+/// old task is closed.
 pub(super) fn forget_oldest(board: &Board, number: u64, transaction: &mut Transaction) {
     let oldest = number.saturating_sub(KEPT_TASKS);
     if oldest > 0 && !board.assignments.contains_key(&format!("t{oldest}")) {
@@ -74,7 +81,8 @@ pub(super) fn forget_oldest(board: &Board, number: u64, transaction: &mut Transa
     }
 }
 
-/// Listings only ascend, so the number is inverted to put the newest task first.
+/// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the task number is
+/// inverted to put the newest task first.
 fn closed_key(state: TaskState, number: u64) -> String {
     format!("{}{}/t{number}", closed_prefix(state), u64::MAX - number)
 }
@@ -83,7 +91,7 @@ pub(super) fn closed_prefix(state: TaskState) -> String {
     key::closed(if state == TaskState::Done { "done/" } else { "failed/" })
 }
 
-/// Takes tasks off the board whose last allowed claim has ended.
+/// Closes tasks as failed if they were claimed the maximum number of times and the last claim ended without a result.
 pub(super) async fn close_exhausted(meshwork: &Meshwork) -> Result<()> {
     let ids: Vec<String> = meshwork.read(|board| {
         let failed = board.tasks_by_urgency(|_, state| state == TaskState::Failed);

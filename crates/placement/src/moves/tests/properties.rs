@@ -41,7 +41,9 @@ fn pairs_in_one_zone(input: &MoveInput, holders: &[NodeUuid]) -> usize {
     (0..nodes.len()).map(|index| nodes[..index].iter().filter(|other| other.zone == nodes[index].zone).count()).sum()
 }
 
-/// Returns the four numbers that the planner lowers. The factor 6 is a multiple of all generated weights.
+/// Returns the four numbers that the planner lowers: replicas on leaving nodes, missing or surplus replicas, pairs of a
+/// shard's replicas in one zone, and imbalance. The imbalance is multiplied by 6, so that dividing it by any generated
+/// weight leaves no remainder.
 fn potential(input: &MoveInput) -> [usize; 4] {
     let shards = || input.shards.iter();
     [
@@ -56,7 +58,8 @@ fn settle(input: &mut MoveInput) {
     assert!((0..10).any(|_| execute_plan(input).is_empty()), "the moves do not end");
 }
 
-/// Returns, for each shard that could move between the two nodes, its pairs in one zone before and after the move.
+/// Returns two counts for each shard that could move from `from` to `to`: the pairs of its replicas that share a zone
+/// before the move, and after the move.
 fn possible_moves(input: &MoveInput, from: NodeUuid, to: NodeUuid) -> impl Iterator<Item = (usize, usize)> {
     let movable = input.shards.iter().filter(move |holders| holders.contains(&from) && !holders.contains(&to));
     movable.map(move |holders| {
@@ -114,7 +117,7 @@ proptest! {
     #[test]
     fn each_first_move_alone_lowers_the_potential(input in any_cluster()) {
         let before = potential(&input);
-        // The last moves are the most likely to rely on other moves.
+        // Check only the last six moves of the plan. They are the most likely to be useful only after earlier moves.
         for planned in first_move_of_each_shard(&input).iter().rev().take(6) {
             let mut after = input.clone();
             execute(&mut after, planned);

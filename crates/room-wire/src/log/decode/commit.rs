@@ -34,7 +34,8 @@ impl Decoder<'_> {
     fn write_of_commit(&mut self, body: &[u8]) -> Decoded<Operation> {
         let mut fields = Fields::of(body);
         let write = match (fields.next().transpose()?, fields.next()) {
-            // Refuse a nested commit before decoding it, so that damaged bytes cannot overflow the stack.
+            // Refuse a commit inside a commit before decoding it. Otherwise damaged bytes could nest commits deeply
+            // enough to overflow the stack.
             (Some((number, value)), None) if number != FIELD => Some(self.operation(number, value.bytes()?)?),
             _ => None,
         };

@@ -115,7 +115,8 @@ proptest! {
     }
 }
 
-/// The greatest depth would overflow the stack of a decoder that decodes the inner commits before it refuses them.
+/// The test nests commits up to 10,000 deep. A decoder that decoded the inner commits before refusing them would
+/// overflow its stack at that depth.
 #[test]
 fn commit_inside_a_commit_is_refused_at_any_depth() {
     let mut fields = field(WRITE, &bytes_from_hex(POST));
@@ -143,7 +144,8 @@ fn commit_with_an_unknown_field_condition_or_write_is_refused() {
 
     let condition = |text| decode_commit(&field(CONDITION, &bytes_from_hex(text)));
     assert_eq!(condition(""), Err(DecodeBatchError::Missing { message: "CommitCondition", field: "kind" }));
-    // The three conditions are on the entry "k": alone, with the unknown field 3, and followed by an etag.
+    // Each of the next three conditions is on the entry "k". The first is valid, the second has the unknown field 3,
+    // and the third also sets an etag.
     assert_eq!(condition("0a030a016b"), Ok(()));
     assert!(is_malformed(&condition("0a050a016b1801")));
     assert!(condition("0a030a016b2801").is_err());

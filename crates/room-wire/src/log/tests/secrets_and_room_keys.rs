@@ -1,4 +1,4 @@
-//! Tests that the operations on secrets and room keys keep their bytes in the log.
+//! Tests that the log encoding of the operations on secrets and room keys does not change.
 
 use conclave_room::operation::{CreateRoomKey, DeleteSecret, PutSecret, RedeemInvite, RevokeRoomKey};
 use conclave_room::{EncryptedSecret, InviteSettings, Operation, RoomKeyFormat};

@@ -435,8 +435,8 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     })
 }
 
-/// Changes the field that `which` selects in a copied command. The encoder can then no longer omit the fields that the
-/// copy shares with its original. Most values of `which` change nothing.
+/// Changes one field, selected by `which`, in a copy of a command. The encoder omits fields that repeat those of the
+/// previous command, so this tests that it notices the difference. Most values of `which` change nothing.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {

@@ -16,7 +16,8 @@ pub(super) struct CommitTables {
 }
 
 impl CommitTables {
-    /// Collects the summary or the record of one commit. Must be called in key order.
+    /// Decodes and keeps one stored record: either the room's summary of its commits, or the revision range of one
+    /// commit. Must be called in key order.
     pub fn collect_record(&mut self, tag: u8, key: &[u8], value: Bytes) {
         if tag == Tag::CommitSummary as u8 {
             self.summary = SpanSummary::decode(value).unwrap();

@@ -4,7 +4,7 @@ use super::{assert_refused, prepared_room};
 use crate::tests::harness::*;
 use crate::{Operation, Refusal};
 
-/// Builds a write that ends the given deliveries.
+/// Builds a write that acks, rejects, nacks or releases the given deliveries.
 type Settle = fn(&[(u64, u32)]) -> Operation;
 
 const SETTLING_WRITES: [Settle; 4] = [ack, reject, |of| nack(of, None), |of| release(of, None)];

@@ -35,8 +35,8 @@ fn sends_of_one_commit_together_drop_no_more_items_than_a_single_send_may() {
     assert_eq!(queues.map(|queue| shard.view(queue).ready), [1; 3], "the next commit has a new budget");
 }
 
-/// Returns a shard whose room has the most documents, a full list of document changes, and short lists of entry changes
-/// and messages. The queue `jobs` has the items from 1 to three times [`WRITES`] in flight.
+/// Returns a shard whose room has the maximum number of documents and of stored document changes. The room keeps only a
+/// few entry changes and messages. The queue `jobs` has three times [`WRITES`] leased items, numbered from 1.
 fn room_at_its_limits() -> Shard {
     let mut shard = Shard::with_room();
     shard.entry((0..MAX_DOCUMENTS_PER_ROOM).map(|number| create_document(&format!("d{number}")).into()).collect());
@@ -53,7 +53,8 @@ fn room_at_its_limits() -> Shard {
     shard
 }
 
-/// Asserts that a commit of the writes that `write` builds for the numbers 1 to [`WRITES`] takes one revision per write.
+/// Commits [`WRITES`] writes, which `write` builds from the numbers 1 and up. Asserts that the commit succeeds and
+/// takes one revision per write.
 #[track_caller]
 fn assert_largest_commit_succeeds(shard: &mut Shard, sequence: u64, write: impl Fn(u64) -> Operation) {
     let before = shard.revision();

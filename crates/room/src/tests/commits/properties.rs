@@ -46,7 +46,8 @@ pub fn history_with_commits() -> impl Strategy<Value = Vec<Operation>> {
     vec(operation, 1..20).prop_map(|rest| [create_room("room")].into_iter().chain(preparation()).chain(rest).collect())
 }
 
-/// Returns the refusal that a commit gets for a write which has this outcome when it is applied alone.
+/// Takes the outcome that a write has when it is applied alone. Returns the refusal, if any, that the same write would
+/// cause inside a commit.
 fn refusal_in_a_commit(outcome: &Outcome) -> Option<Refusal> {
     match outcome {
         Outcome::Refused(refusal) => Some(*refusal),
@@ -63,8 +64,8 @@ fn copy_without_cache(shard: &Shard) -> Shard {
     Shard { tables: shard.tables.clone(), warm: Warm::default(), now: shard.now, level: shard.level }
 }
 
-/// Returns the candidates that succeed when they are applied one by one. For each other candidate, asserts that it
-/// refuses a commit in which it follows the successful candidates before it.
+/// Returns the candidate writes that succeed when they are applied one by one. For each candidate that fails, builds a
+/// commit of the successful candidates so far plus the failing one, and asserts that the commit is refused.
 fn select_successful_writes(shard: &mut Shard, candidates: Vec<Operation>) -> Vec<Operation> {
     let (mut one_by_one, mut successful) = (copy_without_cache(shard), Vec::new());
     for candidate in candidates {
@@ -80,8 +81,8 @@ fn select_successful_writes(shard: &mut Shard, candidates: Vec<Operation>) -> Ve
     successful
 }
 
-/// Asserts that a commit has the outcomes, effects and stored bytes of its writes as separate commands. Only the commit
-/// revision of the events and the commit's own records may differ.
+/// Asserts that a commit has the same outcomes, effects and stored bytes as its writes have when they run as separate
+/// commands. Only the events' `commit_revision` and the records that describe the commit itself may differ.
 fn assert_commit_equals_separate_writes(shard: &mut Shard, writes: Vec<Operation>) {
     let by_ann = |operation| Command { origin: Origin::Call { participant: "ann".parse().unwrap() }, operation };
     let (before, mut separate) = (shard.revision(), copy_without_cache(shard));
@@ -131,7 +132,8 @@ proptest! {
     fn follower_stores_the_same_bytes_for_commits_as_the_leader(operations in history_with_commits()) {
         let (mut leader, mut follower) = (Shard::new(), Shard::new().tables);
         for (sequence, operation) in (0..).zip(operations) {
-            // A session frame or a request id makes both replicas also store the outcome.
+            // Send each operation with a request id or as a session frame, so that both replicas also store its outcome
+            // for retries.
             let command =
                 if sequence % 2 == 0 { request(&sequence.to_string(), operation) } else { frame(sequence, 0, operation) };
             leader.wait(50);

@@ -89,7 +89,8 @@ fn reusing_a_request_id_for_another_digest_or_a_single_write_is_refused() {
     let first = shard.run(request("r1", commit([post("m")])));
     let other =
         Commit { room: ROOM, digest: Bytes::from_static(b"other"), conditions: vec![], writes: vec![post("n")] };
-    // The key of the put equals the digest of the first commit.
+    // The put's key, "digest", has the same bytes as the first commit's digest. The put must still not count as a retry
+    // of that commit.
     for operation in [other.into(), post("m"), put_entry("digest", "1")] {
         assert_refused(&mut shard, request("r1", operation), Outcome::Refused(Refusal::RequestIdReused));
     }

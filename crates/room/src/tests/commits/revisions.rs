@@ -36,7 +36,8 @@ fn stored_commit(shard: &Shard, room: RoomUid, revision: u64) -> Option<(u64, u6
 fn every_event_of_a_commit_has_the_last_revision_of_the_commit() {
     let mut shard = prepared_room();
     let effects = shard.entry(vec![commit(writes_of_every_kind()).into()]).effects;
-    // Each queue has one event, at its last change. Revision 25 both creates and updates a document.
+    // Each queue has only one event, at the revision of its last change, so some revisions have no event. Revision 25
+    // has two events, because it both creates and updates a document.
     let revisions = [12, 13, 14, 15, 16, 17, 19, 21, 22, 23, 24, 25, 25];
     assert_eq!(revisions_of_changes(ROOM, &effects), revisions.map(|revision| (revision, 25)));
     assert_eq!(stored_commit(&shard, ROOM, 0), Some((PREPARED + 1, 25)));

@@ -8,7 +8,8 @@ use crate::tests::audit::audit;
 use crate::tests::harness::*;
 use crate::{Command, EntryCondition, Operation, Outcome, Overflow, Refusal, SettingsPatch, Warm};
 
-/// Returns writes that the prepared room refuses before, between and after [`writes_of_every_kind`].
+/// Returns writes that the prepared room refuses, each with its refusal. Each is refused at any position among
+/// [`writes_of_every_kind`]: before, between or after them.
 fn failing_writes() -> [(Operation, Refusal); 7] {
     let absent = Refusal::EntryDiffers { revision: Revision(0) };
     [
@@ -61,7 +62,8 @@ fn refused_commit_does_not_affect_the_other_commands_of_its_log_entry() {
     let mut undisturbed = prepared_room();
     let expected = undisturbed.entry(others.clone());
     for index in 0..=others.len() {
-        // The commit makes the writes that the entry has not made yet, and changes again what the entry has changed.
+        // The commit is inserted into the log entry at position `index`. It makes the same writes as the commands after
+        // it, and also changes data that the commands before it have changed.
         let mut writes: Vec<_> = writes_of_every_kind().into_iter().skip(index).collect();
         writes.extend([add_to_entry("count", 1), send(&["x"]), post("x"), push("notes", &[(2, 0, 1)])]);
         let refused = write_refused(writes.len() as u32, Refusal::NotAnInteger);

@@ -58,7 +58,8 @@ fn list_of_100_reads_at_most_one_more_pair_with_10_000_entries_than_with_100() {
             assert_eq!(page.entries.len(), 100);
         })
     });
-    // The list reads the entry after its page, to learn whether another page follows. The small room has no such entry.
+    // Listing reads one entry beyond the page, to learn whether another page follows. The small room has no further
+    // entry, so it may need one read fewer.
     assert!(large <= small + 1 && large < 105, "{small} and {large} reads");
 }
 
@@ -73,7 +74,8 @@ fn trimming_reads_at_most_one_change_for_each_put() {
         }
         reads
     });
-    // Only the large room has reached the default limit of 10,000 changes.
+    // Only the large room has reached the default limit of 10,000 stored changes. Its puts must also delete old
+    // changes, which may cost one more read per put on average.
     assert!(small < large && large <= small + PUTS, "{small} and {large} reads");
 }
 

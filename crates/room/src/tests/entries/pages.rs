@@ -28,7 +28,8 @@ fn entry_pages(shard: &Shard, selector: &KeySelector, limits: ReadLimits) -> Vec
     }
 }
 
-/// Reads all pages of the changes of one key. Returns the revisions of each page's changes, and where the page ends.
+/// Reads all pages of the changes of one key. For each page, returns the revisions of its changes and the revision at
+/// which the page ends.
 fn change_pages(shard: &Shard, key: &str, limits: ReadLimits) -> Vec<(Vec<u64>, u64)> {
     let (mut pages, mut after) = (Vec::new(), Revision(0));
     while after.0 < shard.revision() {

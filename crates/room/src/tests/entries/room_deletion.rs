@@ -26,7 +26,8 @@ fn purged_room_leaves_no_key_and_no_timer_whenever_its_entries_expire() {
         shard.wait(wait_before_deletion);
         shard.run(delete_room());
         shard.wait(wait_before_purge);
-        // Each entry has four keys, and one step of the purge deletes 384 keys.
+        // The 300 entries have four storage keys each, and one step of the purge deletes 384 keys. So the purge takes
+        // four steps.
         for more in [true, true, true, false] {
             let applied = shard.entry(vec![advance(512).into()]);
             assert_eq!(applied.outcomes, [Outcome::Advanced { more }]);

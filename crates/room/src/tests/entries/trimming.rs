@@ -1,4 +1,4 @@
-//! Tests which changes of its entries a room keeps, and that they keep their values.
+//! Tests which changes of key-value entries a room retains, and that each retained change still has its value.
 
 use conclave_types::Revision;
 

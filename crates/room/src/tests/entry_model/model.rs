@@ -110,7 +110,8 @@ impl Model {
         keys
     }
 
-    /// Checks the write's condition, removes the entry if it has expired, and returns it otherwise.
+    /// Checks the write's condition, and returns the key's current entry, if any. An expired entry is removed and not
+    /// returned.
     fn begin_write(&mut self, write: &EntryWrite) -> Result<Option<Entry>, Refusal> {
         let entry = self.get(&write.key);
         let revision = entry.as_ref().map(|entry| entry.revision);
@@ -194,7 +195,8 @@ impl Model {
         self.trim();
     }
 
-    /// Drops the oldest changes until the rest is within the limits, once a limit is exceeded by more than a 128th.
+    /// Does nothing until the change history exceeds a limit by more than 1/128 of that limit. Then drops the oldest
+    /// changes until the history is within the limits.
     fn trim(&mut self) {
         let StateLimits { max_changes, max_change_bytes, .. } = self.limits;
         if self.keeps_more_than(max_changes + max_changes / 128, max_change_bytes + max_change_bytes / 128) {

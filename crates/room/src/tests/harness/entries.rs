@@ -52,7 +52,7 @@ impl Shard {
         assert_eq!(outcomes.iter().find(|outcome| matches!(outcome, Outcome::Refused(_))), None);
     }
 
-    /// Moves the applied clock forward with an empty log entry. Runs no timer.
+    /// Advances the shard's clock by `ms`, by applying an empty log entry. Does not run the timers that become due.
     pub fn move_applied_clock(&mut self, ms: u64) {
         self.wait(ms);
         self.entry(Vec::new());
@@ -155,12 +155,12 @@ pub fn limit_change_bytes(max: u64) -> Operation {
     UpdateStateLimits { max_change_bytes: Some(max), ..SAME_LIMITS }.into()
 }
 
-/// Returns the outcome of a put without the previous entry.
+/// Returns the outcome of a put that does not return the previous entry.
 pub fn entry_put(revision: u64) -> Outcome {
     Outcome::EntryPut { revision: Revision(revision), previous: None }
 }
 
-/// Returns the outcome of an add without the previous entry.
+/// Returns the outcome of an `AddToEntry` that did not ask for the previous entry.
 pub fn entry_added(revision: u64, sum: i64) -> Outcome {
     Outcome::EntryAdded { revision: Revision(revision), sum, previous: None }
 }

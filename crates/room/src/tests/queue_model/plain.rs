@@ -40,7 +40,7 @@ pub struct Model {
     pub item_ends: BTreeMap<Bytes, ItemRemovalReason>,
     pub now: u64,
     pub revision: u64,
-    /// The highest number of an item in a queue that was deleted.
+    /// The highest item number that any deleted queue has used. A new queue numbers its items after this number.
     pub last_item: u64,
 }
 

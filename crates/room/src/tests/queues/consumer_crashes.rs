@@ -6,7 +6,8 @@ use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{ConsumerStreamEvent, FailureKind, Outcome, Overflow, SettingsPatch};
 
-/// Time for which an item waits for an idle consumer after one crash of a consumer that held several items.
+/// Time for which an item is held back for an idle consumer, after the item's consumer has crashed once while holding
+/// several items.
 const ISOLATION_MS: u64 = 20_000;
 const HOUR_MS: u64 = 60 * MINUTE;
 

@@ -29,8 +29,8 @@ fn ann() -> ParticipantName {
     "ann".parse().unwrap()
 }
 
-/// Returns a shard with items in every state: 1, 4 and 7 ready, 2 and 6 in flight, 3 and 8 delayed, 5 and 9 waiting in
-/// the group of 4.
+/// Returns a shard with items in every state. Items 1, 4 and 7 are ready, 2 and 6 are in flight, and 3 and 8 are
+/// delayed. Items 5 and 9 wait behind item 4, which is in the same group.
 fn shard_with_items_in_every_state() -> Shard {
     let mut shard = Shard::with_room();
     let late = |ms| ItemOptions { not_before: NotBefore::After(ms), ..ItemOptions::default() };

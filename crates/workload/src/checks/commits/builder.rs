@@ -6,7 +6,7 @@ use crate::history::{
     Entry, Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
 };
 
-/// Numbers of the commits in [`valid_history`].
+/// Indexes of the commits in [`valid_history`].
 pub const FIRST_ITEM: usize = 0;
 pub const FIRST_TRANSFER: usize = 1;
 pub const SECOND_TRANSFER: usize = 2;

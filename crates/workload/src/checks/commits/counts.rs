@@ -1,11 +1,12 @@
-//! Counts the commits of a run, and the situations that the checks of commits are about.
+//! Counts the commits of a run, and how often the cases that the commit checks cover occurred, such as a failed
+//! condition or a lost lease.
 
 use crate::checks::evidence::Outcomes;
 use crate::history::{Commit, CommitHistory, CommitReply};
 
 /// Name under which commits are counted among the operations.
 pub const COMMIT: &str = "commit";
-/// Names under which the events around commits are counted.
+/// Labels under which the checker counts noteworthy events that involve commits.
 pub const EVENTS: [&str; 7] = [
     "commit acknowledged in a session",
     "commit that completed an item",

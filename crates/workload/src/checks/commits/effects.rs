@@ -37,8 +37,8 @@ fn compare_with_replies(timeline: &Timeline<'_>) -> Vec<String> {
     found
 }
 
-/// Describes the first condition of a commit that did not hold. No commit of the workload writes a key twice, so the
-/// conditions of its writes also refer to the state before the commit.
+/// Describes the first of a commit's conditions that did not hold. Conditions of single writes are also checked against
+/// the state before the commit. That is correct because no commit of the workload writes a key twice.
 fn violated_condition(timeline: &Timeline<'_>, applied: &AppliedCommit<'_>) -> Option<String> {
     let of_commit = applied.commit.conditions.iter().map(|(key, revision)| (key, *revision));
     let of_writes = applied.commit.writes.iter().filter_map(|write| match write {

@@ -17,7 +17,7 @@ pub fn check_repeats(timeline: &Timeline<'_>) -> Vec<String> {
 /// Checks that the writes of a commit have consecutive revisions, and that no two commits share a revision.
 pub fn check_revision_ranges(timeline: &Timeline<'_>) -> Vec<String> {
     let mut found = Vec::new();
-    // These ranges include the commits that took effect without a reply.
+    // Collect the revision range of every applied commit, including the commits whose client got no reply.
     let mut ranges: Vec<_> =
         timeline.applied.iter().map(|applied| (applied.first, applied.last, applied.number)).collect();
     for (number, commit) in timeline.history.commits.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! Replays the commits whose messages are in the room at the end of a run.
+//! Replays the commits that took effect. Each commit posts a message, so the room's messages at the end of a run
+//! identify those commits.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +27,8 @@ pub struct AppliedCommit<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Returns `None` if the room was not read back.
+    /// Replays the commits that the room applied. Returns `None` if the room's final state was not read at the end of
+    /// the run.
     pub fn of(history: &'a CommitHistory) -> Option<Timeline<'a>> {
         let ending = history.ending.as_ref()?;
         let events = ending.all_events.batches.iter().flat_map(|batch| batch.events.iter().zip(&batch.times_ms));

@@ -1,7 +1,7 @@
 //! Checks that a watcher gets all its events of a commit once and in one batch, also across resumes.
 //!
-//! The room keeps its whole history, the watchers use no session, and counts of queues are not recorded. None of the
-//! exceptions to this guarantee therefore applies.
+//! The guarantee has exceptions for deleted history, for sessions and for queue counts. None applies here: the room
+//! keeps its whole history, the watchers use no session, and queue counts are not recorded.
 
 use std::collections::BTreeMap;
 

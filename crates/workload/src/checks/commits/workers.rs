@@ -18,7 +18,8 @@ pub fn check_leases(timeline: &Timeline<'_>) -> Vec<String> {
         if let Some((later, _)) = of_item.find(|(other, _)| **other != delivery) {
             found.push(format!("commit {number} acknowledged {delivery:?}, but a worker received {later:?}"));
         }
-        // The room's clock never goes back, so the lease started no later than the next commit after it.
+        // Find the latest possible end of the lease. The room's clock never goes back, so the lease's start time is at
+        // most the time of the first commit that follows the lease in revision order.
         let latest_end_ms = deliveries.get(&delivery).and_then(|received| {
             Some(timeline.first_commit_ending_after(received.lease_revision)?.time_ms + received.lease_ms)
         });
@@ -30,7 +31,8 @@ pub fn check_leases(timeline: &Timeline<'_>) -> Vec<String> {
     found
 }
 
-/// Checks that the counter of an item is written at most once, and exactly once if the item was acknowledged.
+/// Checks the result counter that a worker increments for each item. The counter must be written at most once, and
+/// exactly once if the item was acknowledged.
 pub fn check_results(timeline: &Timeline<'_>) -> Vec<String> {
     let commits = &timeline.history.commits;
     let acknowledged = commits.iter().filter(|commit| commit.acknowledged_revisions().is_some());

@@ -6,7 +6,8 @@ use crate::history::{History, Operation};
 pub struct RevisionBounds {
     /// For each reply, in time order: its time, and the highest revision in any reply so far.
     reached: Vec<(u64, u64)>,
-    /// For each invocation, in time order: its time, and the lowest revision that it or any later operation found.
+    /// One pair for each invocation, in time order. The pair holds the invocation's time, and the lowest room revision
+    /// that this operation or any later one observed.
     found_later: Vec<(u64, u64)>,
 }
 
@@ -16,7 +17,7 @@ impl RevisionBounds {
         for operation in history.of_room(room).filter(|operation| operation.call.is_on_state()) {
             let (Some(answered), Some(revision)) = (operation.answered, operation.revision()) else { continue };
             reached.push((answered, revision));
-            // A write found the room at the revision before its own.
+            // A write that created a revision saw the room at the previous revision, so subtract one.
             found_later
                 .push((operation.invoked, revision.saturating_sub(operation.certainly_created_revision().into())));
         }

@@ -45,7 +45,7 @@ impl StateBuilder {
         StateBuilder::default()
     }
 
-    /// Appends an acknowledged write and its change, whether or not its condition holds.
+    /// Appends an acknowledged write and the change that it makes to the history. Does not check the write's condition.
     pub fn write(self, write: EntryWrite, revision: u64) -> StateBuilder {
         let changed = self.change(write.clone(), revision);
         let answer = match write.action {
@@ -56,7 +56,7 @@ impl StateBuilder {
         changed.call(write, Outcome::Ok { revision, answer })
     }
 
-    /// Appends a write without a change.
+    /// Appends a write request and its outcome to the history, without recording a change of the entry.
     pub fn call(mut self, write: EntryWrite, outcome: Outcome) -> StateBuilder {
         self.operations.push((Call::WriteEntry(write), outcome));
         self
@@ -67,7 +67,7 @@ impl StateBuilder {
         self.call(write, Outcome::ConditionFailed { entry_revision })
     }
 
-    /// Appends the change that a write makes, without an operation.
+    /// Appends the entry change that `write` makes, but does not record the write itself as a client operation.
     pub fn change(self, write: EntryWrite, revision: u64) -> StateBuilder {
         let kind = effect(&write, self.stored_at(revision), revision, self.time_ms).expect("the write makes a change");
         self.push_change(kind, revision)
@@ -84,7 +84,8 @@ impl StateBuilder {
         self.read(Call::GetEntry { key: KEY.to_owned() }, revision, entry_revision)
     }
 
-    /// Like `get`, for a listing.
+    /// Appends a listing of `prefix` at `revision`. The listing returns the entry written at `entry_revision`, or no
+    /// entry.
     pub fn list(self, prefix: &str, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
         self.read(Call::ListEntries { prefix: prefix.to_owned() }, revision, entry_revision)
     }

@@ -1,7 +1,9 @@
-//! Checks *a condition fails only if it does not hold*.
+//! Checks the invariant *a condition fails only if it does not hold*: the room may reject a conditional write only if
+//! its condition is false.
 //!
-//! The error names the revision of the entry, but not that of the room. So the check requires that the entry had the
-//! named revision, or was absent, at some revision that the room can have had during the call.
+//! The error of a failed condition reports the entry's revision, or that the entry was absent. It does not report the
+//! room's revision at that moment. The check therefore accepts the error if it is true at any revision that the room
+//! could have had during the call.
 
 use super::bounds::RevisionBounds;
 use super::timeline::Timeline;
@@ -57,11 +59,11 @@ impl<'a> FailedCondition<'a> {
         Some(format!("{replaced_by} came before"))
     }
 
-    /// Returns the entry whose expiry is the only explanation for the error.
+    /// Returns the entry that must have expired for this write's condition to fail as it did.
     ///
-    /// There is such an entry if the error reports an absent entry, although one was stored during the whole call. Only
-    /// the last stored entry can have expired, because the write that replaced an earlier one would have recorded its
-    /// expiry first.
+    /// If the error reports an absent entry, but the history shows an entry under that key during the whole call, then
+    /// that entry must have expired. If several entries followed one another under the key, only the last one can have
+    /// expired. Had an earlier one expired, the write that replaced it would have recorded the expiry first.
     pub fn entry_that_must_have_expired<'t>(
         &self,
         timeline: &Timeline<'t>,

@@ -1,8 +1,9 @@
 //! Checks *an expired entry is gone for all readers at once*.
 //!
-//! After a read or a condition has found a stored entry absent, no later read or condition may see that entry, and its
-//! next change must be its expiry, not a renewal. On the shard's clock, an entry must expire no earlier than its expiry
-//! time, and must be neither replaced nor deleted from that time on.
+//! Once a read or a write condition has found that a stored entry is gone, no later read or condition may see that
+//! entry. The entry's next change must then be its expiry, not a renewal. Measured on the shard's clock, an entry must
+//! not expire before its expiry time. From its expiry time on, the entry can only expire: it must not be replaced or
+//! deleted.
 
 use std::collections::BTreeMap;
 
@@ -50,7 +51,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Returns the first absence of each entry with a time to live, by the entry's revision.
+/// For each entry with a time to live, returns the first reply that showed the entry to have expired. The map is keyed
+/// by the entry's revision.
 fn first_absences<'a>(
     history: &'a History,
     room: usize,
@@ -81,7 +83,7 @@ fn first_absences<'a>(
     first
 }
 
-/// Checks that a change is an expiry exactly if the previous entry's time was over.
+/// Checks that a change is an expiry if and only if the previously stored entry had reached its expiry time.
 fn check_time(timeline: &Timeline<'_>, change: &EntryChange) -> Option<String> {
     let previous = timeline.stored_before(change).ok()?;
     let was_over = previous.and_then(|entry| entry.expire_time_ms).is_some_and(|time_ms| time_ms <= change.time_ms);

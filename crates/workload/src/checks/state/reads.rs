@@ -1,8 +1,8 @@
-//! Checks *reads of entries return the latest change*: a get, a listing or a watcher's snapshot has exactly the entries
-//! that are stored at its revision.
+//! Checks the invariant *reads of entries return the latest change*. A get, a listing or a watcher's snapshot must have
+//! exactly the entries that were stored at the revision of that read.
 //!
-//! The exception is an entry with a time to live. A read may lack it, because an expired entry is absent before its
-//! removal gets a revision. [`expiry`](super::expiry) checks the consequences of such a read.
+//! The exception is an entry with a time to live. A read may lack such an entry, because reads hide an expired entry
+//! even before the room has recorded its removal. [`expiry`](super::expiry) checks the consequences of such a read.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -9,12 +9,12 @@ use crate::history::{Entry, EntryChange, History};
 pub struct Timeline<'a> {
     pub changes: BTreeMap<u64, &'a EntryChange>,
     by_key: BTreeMap<&'a str, BTreeMap<u64, &'a EntryChange>>,
-    /// Sorted ranges that neither overlap nor touch. All changes after the first revision of a range and up to its
-    /// second are known.
+    /// Revision ranges in which all changes are known. A pair `(a, b)` covers the revisions after `a`, up to and
+    /// including `b`. The ranges are sorted, and neither overlap nor touch.
     complete: Vec<(u64, u64)>,
 }
 
-/// The changes that decide a question are not known.
+/// Error for a lookup that depends on entry changes which the history does not contain.
 #[derive(Debug)]
 pub struct UnknownChanges;
 
@@ -23,7 +23,8 @@ impl<'a> Timeline<'a> {
         let kept = &history.endings[room].entry_changes;
         let mut changes: BTreeMap<u64, &EntryChange> =
             kept.changes.iter().map(|change| (change.revision, change)).collect();
-        // The kept changes were read last. So a later change that any client saw has been lost.
+        // The test read `kept` at the end of the run, so `kept` counts as complete for all revisions after
+        // `after_revision`. If a client saw a change in that range that `kept` lacks, the cluster has lost the change.
         let mut ranges = vec![(kept.after_revision, u64::MAX)];
         for span in history.watches_of_room(room).flat_map(|watch| &watch.spans) {
             for change in span.changes.iter().filter(|change| change.revision <= kept.after_revision) {
@@ -59,7 +60,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Returns the entry that was stored under the key of a change just before that change.
+    /// Returns the entry that the key of `change` held just before the change.
     pub fn stored_before(&self, change: &EntryChange) -> Result<Option<&'a Entry>, UnknownChanges> {
         self.stored_at(&change.key, change.revision.saturating_sub(1))
     }

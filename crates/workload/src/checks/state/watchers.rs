@@ -1,8 +1,10 @@
-//! Checks *watchers get each change of an entry once*: between a snapshot and its cursor, a watcher receives exactly
-//! the changes under its prefix, in order, across all its resumptions.
+//! Checks the invariant *watchers get each change of an entry once*. A watcher must receive exactly the changes under
+//! its key prefix, in order, from its snapshot up to its latest cursor. This also holds if the watcher resumes its
+//! stream.
 //!
-//! A snapshot must not be older than a reply that preceded its stream, and a gap needs changes that the room dropped.
-//! [`reads`](super::reads) checks the entries in snapshots.
+//! A snapshot must not be older than any reply that arrived before the watcher opened its stream. A watcher may get a
+//! gap only if the room has dropped changes that the watcher needed. [`reads`](super::reads) checks the entries in
+//! snapshots.
 
 use super::bounds::RevisionBounds;
 use super::or_nothing;
@@ -59,7 +61,8 @@ mod tests {
         StateBuilder::begin().write(put(1), 2).write(delete(), 4).write(with_ttl(put(2)), 6).expire(8)
     }
 
-    /// Returns the number of violations after the only span of a correct watcher was edited.
+    /// Builds a history with a correct watcher, applies `edit` to the watcher's only snapshot and the changes that
+    /// follow it, and returns the number of violations.
     fn violations_after(builder: StateBuilder, edit: impl FnOnce(&mut WatchSpan)) -> usize {
         let mut history = builder.end();
         edit(&mut history.watches[0].spans[0]);

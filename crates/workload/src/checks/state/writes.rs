@@ -1,8 +1,9 @@
-//! Checks *each change of an entry comes from one write*.
+//! Checks the invariant *each change of an entry comes from one write*.
 //!
-//! An acknowledged write must be the change at its revision, and its condition, sum, version and expiry time must
-//! follow from the previous change. Every other change is an expiry, or needs its own write with an unknown outcome. So
-//! no acknowledged write is lost, no refused write has an effect, and no write is applied twice.
+//! Each acknowledged write must match the change at the write's revision. The write's condition, sum, version and
+//! expiry time must be consistent with the previous change of the entry. Every other change must be an expiry, or must
+//! match a separate write whose outcome is unknown. So no acknowledged write is lost, no refused write has an effect,
+//! and no write is applied twice.
 
 use std::collections::BTreeSet;
 
@@ -29,8 +30,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         acknowledged.extend(operation.revision().filter(|_| operation.certainly_created_revision()));
     }
     let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
-    // Conditional writes are tried first. Such a delete can explain only one change, and an unconditional delete that
-    // is left over can still explain any later deletion.
+    // Try conditional writes first when matching changes to writes. A conditional delete can explain only one change.
+    // An unconditional delete is better saved, because it can explain any later deletion.
     unknown.sort_by_key(|(_, write)| write.if_revision.is_none());
     for change in timeline.changes.values() {
         if change.kind == ChangeKind::Expired || acknowledged.contains(&change.revision) {
@@ -50,11 +51,13 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Compares a write with the change at its revision. Returns `None` also if the write was not acknowledged.
+/// Compares an acknowledged write with the change recorded at its revision, and describes any mismatch. Returns `None`
+/// if they match, or if the write was not acknowledged.
 fn check_acknowledged(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
     let revision = operation.revision()?;
     if !operation.certainly_created_revision() {
-        // A delete of an absent entry. It first removes an expired entry, so no entry may be stored afterwards.
+        // The write is a delete that found no entry. Such a delete still removes an expired entry, so the key must have
+        // no stored entry afterwards.
         let stored = timeline.stored_at(&write.key, revision).ok().flatten();
         let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;
         return (!is_valid).then(|| format!("{}, where the room has {}", told(operation), or_nothing(stored)));
@@ -100,7 +103,8 @@ pub(super) fn effect(write: &EntryWrite, previous: Option<&Entry>, revision: u64
     }))
 }
 
-/// Describes a change that no write explains, with the put or add that has the same number.
+/// Describes a change of an entry that no write explains. If a put or add would have produced the same value, the
+/// description names that write.
 fn describe_unexplained(writes: &[Write<'_>], previous: Option<&Entry>, change: &EntryChange) -> String {
     let value = change.entry().and_then(|entry| entry.value);
     let previous_value = previous.and_then(|previous| previous.value).unwrap_or(0);

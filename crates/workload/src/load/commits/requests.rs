@@ -51,7 +51,7 @@ fn record_commit(actor: &Actor, commit: Commit) -> (usize, CommitRequest) {
     (number, CommitRequest { parent: ROOM_NAME.to_owned(), conditions, writes, request_id: String::new() })
 }
 
-/// Records an unknown outcome, runs `send`, and replaces that outcome with the reply.
+/// Runs `send` and records its reply in the history. Until the reply arrives, the history shows the outcome as unknown.
 async fn record_reply(
     actor: &Actor,
     number: usize,
@@ -85,7 +85,8 @@ fn classify(result: Result<CommitResponse, ClientError>) -> CommitReply {
     }
 }
 
-/// Builds one write of the commit that has this number.
+/// Builds the request for one write of a commit. `number` is the commit's number, which becomes the body of a message
+/// or item.
 fn write_request(write: &CommitWrite, number: usize) -> commit_write::Kind {
     use commit_write::Kind;
     let body = Bytes::from(number.to_string());

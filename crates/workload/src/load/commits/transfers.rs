@@ -16,9 +16,11 @@ use crate::load::state::{records, wait_until_state_is_served};
 const ACCOUNT_PREFIX: &str = "accounts/";
 const ACCOUNTS: usize = 6;
 const MAX_AMOUNT: usize = 100;
-/// Percentage of transfers that rely on the actor's previous listing, so that their conditions often fail.
+/// Percentage of transfers that reuse the balances from the actor's previous listing of the accounts. Those balances
+/// may be outdated, so the conditions of these commits often fail.
 const OLD_LISTING_PERCENT: usize = 25;
-/// Maximum delay of a listing after the start of its turn. The transfers of the same turn take about this long.
+/// Maximum random delay between an actor's timer tick and its listing of the accounts. The transfers that start at the
+/// same tick take about this long.
 const MAX_LISTING_DELAY: Duration = Duration::from_millis(20);
 
 pub async fn transfer_by_calls(mut actor: Actor) {

@@ -1,4 +1,4 @@
-//! Actors that watch the room of the commits, and record which events arrive in which batch.
+//! Actors that watch the room to which all commits go, and record which events arrive in which batch.
 //!
 //! Streams reconnect automatically. A watcher also leaves at random and resumes from its cursor a few turns later, so
 //! that the server reads the missed commits from storage.
@@ -20,7 +20,7 @@ use crate::load::state::{records, wait_until_state_is_served};
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Percentage of updates after which a watcher leaves.
+/// Chance in percent that a watcher closes its stream after receiving an update.
 const LEAVE_PERCENT: usize = 8;
 
 /// Watches the room until the run stops.
@@ -44,7 +44,7 @@ pub async fn watch(mut actor: Actor, method: WatchMethod) {
             let error = format!("a stream that was opened after revision {cursor} failed: {error}");
             actor.recorder.update_commits(|history| history.watches[index].protocol_errors.push(error));
         }
-        // Stay away for one more turn, so that the watcher misses several commits.
+        // Stay disconnected for one more tick of the actor's timer, so that the watcher misses several commits.
         actor.turn().await;
     }
 }
@@ -118,7 +118,8 @@ fn record_update(watch: &mut CommitWatch, parts: &mut Vec<Entry>, update: Update
     let mut snapshot = None;
     for event in &events {
         match (&event.kind, commit_event(event)) {
-            // Counts of a queue are only latest values, which need not stay with their commit.
+            // Ignore queue events. They carry only a queue's latest item counts, so they need not arrive in the same
+            // batch as the commit that changed the counts.
             (Some(Kind::QueueChange(_)), _) => {}
             (Some(Kind::EntrySnapshot(part)), _) if watch.complete_to == 0 => {
                 watch.after_revision = event.revision;
@@ -147,7 +148,8 @@ fn add_snapshot_part(parts: &mut Vec<Entry>, part: &v1::EntrySnapshot, revision:
     (!part.more).then(|| Listing { revision, entries: std::mem::take(parts), ..Listing::default() })
 }
 
-/// Returns the time and the record of a message or of a write of an entry, and `None` for any other event.
+/// Converts a posted message or a write of a state entry to its time and its record for the history. Returns `None` for
+/// any other event.
 fn commit_event(event: &v1::Event) -> Option<(u64, CommitEvent)> {
     let kind = match event.kind.as_ref()? {
         Kind::Message(message) => CommitEventKind::Posted { commit: commit_number_in(&message.body) },

@@ -26,7 +26,8 @@ const LATE_PERCENT: usize = 12;
 /// Maximum time by which a worker deliberately exceeds a lease.
 const MAX_LATENESS: Duration = Duration::from_millis(500);
 
-/// Sends the first items by a commit. If an outcome is unknown, the queue may get more items, which does no harm.
+/// Sends the workers' first items in one commit, and retries until the commit succeeds. A retry after an unknown
+/// outcome may add extra items to the queue, which does no harm.
 pub async fn send_first_items(mut actor: Actor) {
     let mut writes = vec![CommitWrite::SendItem; ITEMS];
     writes.push(CommitWrite::PostMessage);
@@ -56,8 +57,8 @@ pub async fn work(mut actor: Actor) {
     }
 }
 
-/// Builds the commit that completes a delivery. The acknowledgement is the last write, so that the room has to undo all
-/// other writes if the lease is lost.
+/// Builds the commit that completes a delivery. The acknowledgement, which fails if the lease is lost, is deliberately
+/// the last write. Its failure then forces the room to undo all other writes.
 fn completion(delivery: Delivery) -> Commit {
     let result = CommitWrite::AddOne { key: result_key(delivery.item) };
     let writes = vec![result, CommitWrite::SendItem, CommitWrite::PostMessage, CommitWrite::Ack(delivery)];

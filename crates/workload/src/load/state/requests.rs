@@ -1,4 +1,4 @@
-//! Sends requests on state, as unary calls or as session frames, and records them in the history.
+//! Sends requests for a room's key-value state, as unary calls or as session frames, and records them in the history.
 
 use conclave_client::{ClientError, FromResponse};
 use conclave_proto::methods::Framed;

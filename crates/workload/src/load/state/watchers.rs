@@ -17,11 +17,12 @@ use crate::load::reply::denies_earlier_revision;
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Percentage of updates after which a watcher leaves. The stream's watcher leaves less often, because the checker
-/// learns from it the changes that the room no longer keeps.
+/// Chance in percent that a watcher disconnects after an update. The watcher on a gRPC stream disconnects less often
+/// than the one in a session. The checker relies on the stream's watcher for the changes that the room no longer keeps.
 const STREAM_LEAVE_PERCENT: usize = 3;
 const SESSION_LEAVE_PERCENT: usize = 7;
-/// Number of turns of a long absence. A room has about one change per turn.
+/// Length of a long pause in which a watcher is disconnected, in ticks of the watcher's pacing timer. A room has about
+/// one change per tick.
 const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
 
 /// Watches all entries through a dedicated gRPC stream.
@@ -77,13 +78,15 @@ impl Watcher {
         Watcher { actor, watching, position: Position::default(), leave_percent }
     }
 
-    /// Notes that a stream is about to be opened. Returns its prefix and the revision to start after.
+    /// Records the time at which the next watch stream is opened. Returns the key prefix to watch and the revision to
+    /// start after.
     fn next_start(&mut self) -> (String, u64) {
         self.position.opened = self.actor.recorder.now();
         (self.position.prefix.to_owned(), self.position.cursor.unwrap_or(0))
     }
 
-    /// Records one element of the stream. Returns false if the stream has ended or the watcher leaves.
+    /// Records one update from the stream. Returns false if the stream has ended, or if the watcher randomly decides to
+    /// close it.
     fn record(&mut self, update: Option<Update>) -> bool {
         let Some(update) = update else { return false };
         let now = self.actor.recorder.now();
@@ -91,8 +94,9 @@ impl Watcher {
         self.actor.dice.roll(100) >= self.leave_percent
     }
 
-    /// Resumes at once after an error. After leaving, the watcher may instead stay away for long, or discard its cursor
-    /// and watch `next_prefix` from a snapshot.
+    /// Chooses how the watcher continues after its stream has ended. After an error, the watcher resumes at once. If
+    /// the watcher closed the stream itself, it randomly resumes at once, resumes after a long pause, or discards its
+    /// cursor and watches `next_prefix` from a snapshot.
     async fn choose_how_to_return(&mut self, ended: Result<(), ClientError>, next_prefix: &'static str) {
         match (ended, self.actor.dice.roll(4)) {
             (Err(error), _) if denies_earlier_revision(&error) => {
@@ -118,7 +122,8 @@ struct Position {
     cursor: Option<u64>,
     /// Time at which the current stream was opened.
     opened: u64,
-    /// The start of a gap whose snapshot has not arrived yet.
+    /// The revision after which the stream skipped changes (a gap). Set until the snapshot that follows the gap has
+    /// arrived.
     gap_after: Option<u64>,
     /// The entries of the snapshot that is arriving.
     parts: Vec<Entry>,
@@ -185,7 +190,7 @@ mod tests {
         Update { revision: cursor, kind: UpdateKind::Events(EventBatch::of(&[event])) }
     }
 
-    /// Returns a snapshot part with one entry. Only the last part moves the cursor.
+    /// Returns a snapshot part with one entry. Only the last part (`more` is false) carries a revision to resume from.
     fn snapshot_part(revision: u64, part: u32, more: bool) -> Update {
         let snapshot = v1::EntrySnapshot { entries: vec![v1::Entry::default()], part, more };
         event(if more { 0 } else { revision }, revision, Kind::EntrySnapshot(snapshot))

@@ -1,5 +1,5 @@
-//! Tests what the gateway does with updates that cannot be saved in full or not yet, and how the gateway tells the
-//! editor.
+//! Tests how the gateway handles updates that the room rejects, or can save only partly or only later, and how it tells
+//! the editor.
 
 use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
 use super::*;

@@ -1,4 +1,4 @@
-//! Reads the writes in a commit file.
+//! Parses the writes in a file that describes a commit.
 
 use anyhow::Result;
 use conclave_proto::v1;

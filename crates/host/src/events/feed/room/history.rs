@@ -9,9 +9,9 @@
 //! - the latest state of each queue;
 //! - the changes of key-value entries.
 //!
-//! Each step reads from one snapshot of the store. A document compaction therefore cannot come between reading a
-//! document's metadata and reading its updates. Between steps, the reader holds only its positions and a small
-//! read-ahead buffer.
+//! The reader works in steps, and each step reads from one snapshot of the store. A document's metadata and its updates
+//! are therefore consistent, even if the document is compacted meanwhile. Between steps, the reader holds only its
+//! positions and a small read-ahead buffer.
 //!
 //! At the start, the reader reads each document and queue of the room once. After the start, it usually needs one read
 //! per 64 updates of a document. If the updates of very many documents are interleaved, it needs one read per update.

@@ -1,7 +1,8 @@
 //! Reads all watched state entries at one revision, one part at a time.
 //!
-//! The parts come from one snapshot of the store, which keeps RocksDB from dropping overwritten data. The snapshot is
-//! therefore released if the watcher stops reading or reads for too long. The watcher then gets a new one.
+//! The parts come from one snapshot of the store. While that snapshot is open, RocksDB cannot drop overwritten data.
+//! The host therefore releases the snapshot if the watcher stops reading or reads for too long. The watcher then starts
+//! over with a new snapshot.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -34,7 +35,7 @@ type Held = Mutex<Option<(Arc<dyn EngineView>, Instant)>>;
 
 pub struct Snapshot {
     held: Arc<Held>,
-    /// Ends the task that releases `held` when this value is dropped.
+    /// Dropping this guard cancels the timer task that would release `held`.
     _stop_timer: DropGuard,
     begun: Instant,
     revision: Revision,
@@ -69,7 +70,8 @@ impl Snapshot {
         self.parts_read > 0 && self.continue_after.is_none()
     }
 
-    /// Returns the event of the next part, or `None` if the store's snapshot has been released.
+    /// Reads the next part of the watched entries, and returns it as an event. Returns `None` if the store's snapshot
+    /// has been released.
     pub fn next_part(&mut self, at: &FeedContext, selector: &KeySelector) -> Result<Option<EventBatch>, Fault> {
         let tables = {
             let mut held = self.held.lock();

@@ -1,4 +1,5 @@
-//! Makes commits that do not fit the usual batches of a feed, and checks the batches that a reader gets for them.
+//! Makes commits whose events do not fit into a stream's usual batches, and checks the batches in which a subscriber
+//! receives these events.
 
 use conclave_proto::v1;
 use conclave_proto::v1::commit_write::Kind as Write;
@@ -9,14 +10,14 @@ use crate::calls::Caller;
 use crate::commits::NOTES;
 use crate::commits::requests::{binary_update, commit, post, push, put, send};
 
-/// Prefix of the entries that the feeds with a filter show.
+/// Key prefix of the entries that the test's filtered streams and subscriptions receive.
 pub const SHOWN: &str = "shown/";
-/// Size of a value, message or update of which three exceed the usual batch size of 64 KiB.
+/// Size of a large value, message or update. Three of this size exceed the usual batch size of 64 KiB.
 pub const LARGE_BYTES: usize = 24 << 10;
 /// Size at which a feed splits an update into several events.
 const PART_BYTES: usize = 256 << 10;
 
-/// What an event is about, in as much detail as the filters of the feeds need.
+/// The subject of an event, in just enough detail to decide which subscriptions should receive the event.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Subject {
     ShownEntry,
@@ -46,10 +47,11 @@ impl History {
         History { start, events: Vec::new() }
     }
 
-    /// Creates the document [`NOTES`], and starts the history after it.
+    /// Creates the document [`NOTES`], and returns a history that starts at the revision of that creation.
     ///
-    /// A host keeps a document's single updates until it compacts the document for the second time. The first update
-    /// prevents that second compaction, because it is more than twice as large as all later updates together.
+    /// A host keeps a document's individual updates until it compacts the document for the second time. The test's
+    /// first update is more than twice as large as all later updates together, so the later updates are too small to
+    /// trigger that second compaction.
     pub async fn with_document(ada: &Caller) -> History {
         History::starting_at(ada.push(NOTES, binary_update(1, 1_100 << 10)).await.unwrap())
     }
@@ -71,9 +73,11 @@ impl History {
         }
     }
 
-    /// Makes commits at which a feed reaches each of its limits for a batch.
+    /// Makes commits that cross each limit on a batch of events sent to a subscriber: the number of events and their
+    /// size.
     pub async fn make_oversized_commits(&mut self, ada: &Caller) {
-        // A feed reads 256 events from storage at once. With or without a filter, the third commit crosses that number.
+        // A feed reads 256 events from storage at once. Each commit has 120 events, of which 100 pass the filter. With
+        // or without the filter, the first read thus ends inside the third commit.
         for _ in 0..3 {
             let write = |number| if number % 6 == 5 { put_hidden() } else { put_shown(number, 1) };
             self.commit(ada, (0..120).map(write).collect()).await;
@@ -81,8 +85,8 @@ impl History {
         for _ in 0..3 {
             self.commit(ada, vec![post("", "short"); 100]).await;
         }
-        // These commits exceed 64 KiB for each kind of data. Each has its own queue, because a feed that catches up
-        // sends only the latest counts of a queue.
+        // These commits exceed 64 KiB for each kind of data. Each commit sends to its own queue, because a subscriber
+        // that catches up from storage gets only the latest item counts of each queue.
         for round in 1..=2 {
             let mut writes = Vec::new();
             for number in 0..4 {

@@ -62,7 +62,8 @@ pub struct Reader {
     _caller: Caller,
 }
 
-/// Converts a server stream, whose element has its body in the module `$module`, to [`Elements`].
+/// Converts a server stream to [`Elements`]. `$module` is the generated module that defines the `Body` enum of the
+/// stream's responses.
 macro_rules! elements {
     ($call:expr, $module:ident) => {{
         let elements = $call.await.unwrap().into_inner().map(|element| {

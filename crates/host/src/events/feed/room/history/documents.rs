@@ -25,7 +25,7 @@ use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Maximum number and bytes of a document's updates that are read ahead at once.
+/// Limits on the number and total size of one document's updates that are read ahead at once.
 const AHEAD_UPDATES: usize = 64;
 const AHEAD_BYTES: usize = 32 << 10;
 /// Maximum bytes of updates that are read ahead across all documents. Above this limit, the feed drops every document's
