@@ -219,7 +219,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_rounds_over_the_target_are_listed_with_the_disk_probe() {
+    fn report_lists_pause_and_disk_probe_time_only_for_rounds_over_the_target() {
         let stop = |pauses: &[u64], sync| Round {
             pauses: pauses.iter().copied().map(Duration::from_millis).collect(),
             longest_sync: Duration::from_millis(sync),

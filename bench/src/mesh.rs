@@ -10,7 +10,7 @@ mod waiters;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use conclave_tests::mesh::{Window, account_key, wait_until_served};
+use conclave_tests::mesh::{Window, create_account_key, wait_until_gateway_lists_meshworks};
 use futures::{StreamExt, TryStreamExt, stream};
 use hdrhistogram::Histogram;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -44,8 +44,8 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     let bench = Bench::start().await?;
     let gateway = bench.cluster.gateway_pid().context("the gateway does not run")?;
     let second_gateway = bench.cluster.start_extra_gateway()?;
-    let key = account_key(&bench.cluster, "bench").await;
-    wait_until_served(&second_gateway.address, &key).await?;
+    let key = create_account_key(&bench.cluster, "bench").await;
+    wait_until_gateway_lists_meshworks(&second_gateway.address, &key).await?;
     let owner = Window::new(&second_gateway.address, &key);
 
     announce(&format!("creating {} meshworks", options.meshworks));
@@ -104,7 +104,7 @@ async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> 
     let waiting: Vec<String> = (0..waiting_agents).map(agent_name).collect();
     let agents: Vec<&str> = waiting.iter().map(String::as_str).chain([SENDER, OFFLINE]).collect();
     owner.create_meshwork(&mesh_name(mesh), &agents).await?;
-    let sender = owner.with_slot(&mesh_name(mesh), SENDER);
+    let sender = owner.acting_as_agent(&mesh_name(mesh), SENDER);
     sender.call("tasks", json!({})).await?;
     Ok(sender)
 }

@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn interval_of_35_ratios_goes_from_the_12th_to_the_24th() {
+    fn confidence_interval_of_35_sorted_ratios_spans_the_12th_to_the_24th() {
         let ratios = Ratios::of((1..=35).rev().map(f64::from), [1.0; 35]);
         assert_eq!(ratios.each(), "median of 35 turns, 95% interval 12.00 to 24.00");
     }

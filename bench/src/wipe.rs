@@ -68,7 +68,7 @@ impl Options {
     }
 
     /// Returns the time that one host needs to send all items at the configured rate.
-    fn seconds_for_one_sender(&self) -> f64 {
+    fn copy_seconds_from_one_host(&self) -> f64 {
         self.stored_mib() / f64::from(self.copy_mib_per_second)
     }
 }
@@ -99,7 +99,7 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     cluster.wipe_host(host)?;
     let began = Instant::now();
     cluster.start_host(host)?;
-    let limit = RECOVERED_WITHIN + Duration::from_secs_f64(options.seconds_for_one_sender());
+    let limit = RECOVERED_WITHIN + Duration::from_secs_f64(options.copy_seconds_from_one_host());
     let first_voter = wait_for_full_redundancy(cluster, host, began, limit).await?;
     let seconds = began.elapsed().as_secs_f64();
     sleep(MARGIN).await;
@@ -108,7 +108,7 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     let counters = HostStatusClient::of(cluster.host_address(host))?.read().await?;
     let sst_mib = counters.families.values().map(|family| family.table_bytes).sum::<u64>() as f64 / MIB;
     let config = format!("rooms={},shards={SHARDS},rate={}MiB/s", options.rooms, options.copy_mib_per_second);
-    let needed = options.seconds_for_one_sender();
+    let needed = options.copy_seconds_from_one_host();
     let mut rows = vec![
         Row::new("time until full redundancy", &config, seconds, "s")
             .detail(format!("the first replica was a voter after {:.1} s", first_voter.as_secs_f64())),

@@ -79,7 +79,7 @@ impl Writers {
     pub async fn start(cluster: &Cluster, count: u16, pace: Pace) -> Result<Writers> {
         let token = cluster.token("writer").await?;
         let reader = cluster.connect(&token).await?.with_request_ids();
-        let rooms = room_names(count, cluster.table().await?.shard_count())?;
+        let rooms = one_room_name_per_shard(count, cluster.table().await?.shard_count())?;
         let mut sessions = Vec::new();
         for (shard, room) in &rooms {
             let name = format!("rooms/{room}");
@@ -122,7 +122,7 @@ impl Writers {
 }
 
 /// Finds one room name for each of the first `count` shards, in a cluster that has `shards` shards.
-fn room_names(count: u16, shards: u16) -> Result<BTreeMap<ShardId, String>> {
+fn one_room_name_per_shard(count: u16, shards: u16) -> Result<BTreeMap<ShardId, String>> {
     let project: ProjectId = PROJECT.parse()?;
     let mut rooms = BTreeMap::new();
     let mut number = 0;
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn each_of_the_first_shards_gets_one_room() -> Result<()> {
-        let shards: Vec<u16> = room_names(4, 64)?.keys().map(|shard| shard.0).collect();
+        let shards: Vec<u16> = one_room_name_per_shard(4, 64)?.keys().map(|shard| shard.0).collect();
         assert_eq!(shards, [0, 1, 2, 3]);
         Ok(())
     }

@@ -29,8 +29,8 @@ pub fn start_extra_gateway(cluster: &Cluster, claim_ttl: Duration) -> Result<Gat
 /// # Panics
 ///
 /// Panics if the cluster is not ready in time.
-pub async fn account_key(cluster: &Cluster, name: &str) -> String {
-    match try_account_key(cluster, name).await {
+pub async fn create_account_key(cluster: &Cluster, name: &str) -> String {
+    match create_account_key_and_wait(cluster, name).await {
         Ok(key) => key,
         Err(error) => panic!("no key for the account {name}: {error:#}\n{}", cluster.last_lines(20)),
     }
@@ -38,7 +38,7 @@ pub async fn account_key(cluster: &Cluster, name: &str) -> String {
 
 /// Waits until the gateway at `address` accepts an account's key and can list its meshworks. That needs feature level 2
 /// and a leader for every shard.
-pub async fn wait_until_served(address: &str, key: &str) -> Result<()> {
+pub async fn wait_until_gateway_lists_meshworks(address: &str, key: &str) -> Result<()> {
     let account = Window::new(address, key);
     eventually("a gateway that serves meshworks", || async {
         let answer = account.get("/meshworks").await?;
@@ -48,13 +48,13 @@ pub async fn wait_until_served(address: &str, key: &str) -> Result<()> {
     .await
 }
 
-async fn try_account_key(cluster: &Cluster, name: &str) -> Result<String> {
+async fn create_account_key_and_wait(cluster: &Cluster, name: &str) -> Result<String> {
     let hosts: Vec<&str> = (0..cluster.hosts()).map(|host| cluster.host_address(host)).collect();
     let hosts = hosts.join(",");
     let command = ["token", "create", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN];
     let command = [&command[..], &["--name", name, "--scope", "mesh"]].concat();
     let key = eventually("a token", || async { Ok(cluster.run(&command)?.trim().to_owned()) }).await?;
-    wait_until_served(&cluster.address(), &key).await?;
+    wait_until_gateway_lists_meshworks(&cluster.address(), &key).await?;
     Ok(key)
 }
 

@@ -181,7 +181,7 @@ impl Author {
             let update = unsent.take().map_or_else(|| self.insert("commit "), Ok)?;
             let request = self.commit_request(revision, update.clone());
             if (turn + self.number as u32).is_multiple_of(REFUSED_COMMIT_EVERY) {
-                revision = self.commit_after_conflicting_put(request).await?;
+                revision = self.provoke_commit_conflict(request).await?;
                 observed.borrow_mut().refused_commits += 1;
                 unsent = Some(update);
             } else {
@@ -209,12 +209,12 @@ impl Author {
     /// If the commit is sent as a session frame, it follows the put without waiting for the put's reply. The leader
     /// then usually checks the commit before the put is applied, and wrongly expects that the commit's document updates
     /// will be applied. This case is the most likely to disturb the document's editors.
-    async fn commit_after_conflicting_put(&self, mut request: CommitRequest) -> Result<u64> {
+    async fn provoke_commit_conflict(&self, mut request: CommitRequest) -> Result<u64> {
         let refused_update = Replica::new(yjs_client(EDITORS + COMMIT_AUTHORS)).insert(ROOT, 0, REFUSED_TEXT)?;
         let kind = Some(commit_write::Kind::PushUpdate(self.push_request(refused_update)));
         request.writes.push(CommitWrite { kind });
         let put = self.session.put_entry(self.put_request());
-        let (put, committed) = if self.commits_as_frames() {
+        let (put, committed) = if self.sends_commits_in_session() {
             tokio::join!(put, self.commit(request))
         } else {
             (put.await, self.commit(request).await)
@@ -226,10 +226,14 @@ impl Author {
     }
 
     async fn commit(&self, request: CommitRequest) -> Result<CommitResponse, ClientError> {
-        if self.commits_as_frames() { self.session.commit(request).await } else { self.client.commit(request).await }
+        if self.sends_commits_in_session() {
+            self.session.commit(request).await
+        } else {
+            self.client.commit(request).await
+        }
     }
 
-    fn commits_as_frames(&self) -> bool {
+    fn sends_commits_in_session(&self) -> bool {
         self.number.is_multiple_of(2)
     }
 

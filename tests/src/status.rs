@@ -40,21 +40,21 @@ pub async fn fetch_host_status(cluster: &Cluster, host: usize) -> Result<GetHost
 /// - No group has a voter that the cluster table does not list.
 /// - Every group has a leader.
 pub async fn whole(cluster: &Cluster) -> Result<()> {
-    whole_on(cluster, &(0..cluster.hosts()).collect::<Vec<_>>()).await
+    check_full_replication_on_hosts(cluster, &(0..cluster.hosts()).collect::<Vec<_>>()).await
 }
 
 /// Like [`whole`], but a host that holds no replicas does not have to answer.
-pub async fn whole_on_answering_hosts(cluster: &Cluster) -> Result<()> {
+pub async fn check_replication_on_answering_hosts(cluster: &Cluster) -> Result<()> {
     let mut answering = Vec::new();
     for host in cluster.running_hosts() {
         if fetch_host_status(cluster, host).await.is_ok() {
             answering.push(host);
         }
     }
-    whole_on(cluster, &answering).await
+    check_full_replication_on_hosts(cluster, &answering).await
 }
 
-async fn whole_on(cluster: &Cluster, hosts: &[usize]) -> Result<()> {
+async fn check_full_replication_on_hosts(cluster: &Cluster, hosts: &[usize]) -> Result<()> {
     // First read the highest applied index of each group, then require every replica to reach it.
     let reached = furthest(&groups(cluster, hosts).await?);
     let deadline = Instant::now() + FOLLOWERS_APPLY_WITHIN;

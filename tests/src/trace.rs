@@ -68,7 +68,7 @@ struct RecordedEdit {
 
 /// Loads the trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, generates a trace in which two
 /// authors take turns.
-pub fn load_concurrent(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
+pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
     let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
         return Ok(split_between_two_authors(generate(0x5eed, stand_in_edits)));

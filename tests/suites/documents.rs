@@ -122,6 +122,9 @@ async fn replayed_editing_trace_of_source_code_survives_a_leader_kill() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_authors_of_one_document_converge_despite_a_leader_kill() {
-    replay_trace_and_compare_copies("friends", trace::load_concurrent("friendsforever", 20_000).expect("a trace"))
-        .await;
+    replay_trace_and_compare_copies(
+        "friends",
+        trace::load_concurrent_trace("friendsforever", 20_000).expect("a trace"),
+    )
+    .await;
 }

@@ -168,7 +168,7 @@ async fn folders_of_another_cluster_or_a_newer_format_are_refused() -> Result<()
 /// If all hosts crash just after they have created the cluster, a majority of the data folders may lack the cluster id.
 /// The test produces such folders by restoring the identity files that two hosts wrote before the cluster was created.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn founders_that_crashed_before_recording_the_cluster_id_start_as_themselves() -> Result<()> {
+async fn founders_that_crashed_before_recording_the_cluster_id_keep_their_identity_on_restart() -> Result<()> {
     within(async {
         let mut cluster = Cluster::start(3, 4).await?;
         cluster.kill_hosts(&[0, 1, 2])?;

@@ -108,11 +108,11 @@ impl Terminal {
 
     /// Reads output until a line contains all of `parts`.
     async fn until(&mut self, parts: &[&str]) -> Result<()> {
-        self.until_one_of(&[parts]).await
+        self.read_until_any_alternative_matches(&[parts]).await
     }
 
     /// Reads output until a line contains all parts of one alternative. Prints the lines, which a failed test shows.
-    async fn until_one_of(&mut self, alternatives: &[&[&str]]) -> Result<()> {
+    async fn read_until_any_alternative_matches(&mut self, alternatives: &[&[&str]]) -> Result<()> {
         eprintln!("waiting for {alternatives:?}");
         loop {
             let line = self.lines.next_line().await?.with_context(|| format!("it ended before {alternatives:?}"))?;
@@ -158,9 +158,9 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         let mut attached = Terminal::open(typed(attach))?;
         attached.until(&["dev", "user"]).await?;
         // After a change of leader, the watcher gets the list of participants instead of the changes that it missed.
-        watching.until_one_of(&[&["dev  attached"], &["snapshot", "dev"]]).await?;
+        watching.read_until_any_alternative_matches(&[&["dev  attached"], &["snapshot", "dev"]]).await?;
         attached.interrupt().await?;
-        watching.until_one_of(&[&["dev  detached"], &["snapshot", "nobody"]]).await?;
+        watching.read_until_any_alternative_matches(&[&["dev  detached"], &["snapshot", "nobody"]]).await?;
         watching.interrupt().await?;
         let folder = dev.folder.clone();
         eprintln!("stopping the cluster");

@@ -160,7 +160,7 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
 
 /// Runs all commands of a documentation page. First creates the room `first-room`, and waits until the cluster accepts
 /// state writes and commits.
-async fn run_commands_in_first_room(path: &str) -> Result<()> {
+async fn run_page_commands_with_room(path: &str) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
     let client = cluster.client_with_room("dev", "first-room").await?;
@@ -221,12 +221,12 @@ async fn the_quick_start_commands_print_the_documented_output() -> Result<()> {
 
 #[tokio::test]
 async fn commands_in_the_room_state_docs_print_the_documented_output() -> Result<()> {
-    within(run_commands_in_first_room("docs/state.md")).await
+    within(run_page_commands_with_room("docs/state.md")).await
 }
 
 #[tokio::test]
 async fn commands_in_the_commit_docs_print_the_documented_output() -> Result<()> {
-    within(run_commands_in_first_room("docs/commits.md")).await
+    within(run_page_commands_with_room("docs/commits.md")).await
 }
 
 #[tokio::test]

@@ -71,7 +71,7 @@ pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
 /// Measures this build and an earlier build. The machine's speed drifts by more than 5% between two rounds, which would
 /// hide a difference of that size. Both clusters therefore run at the same time, and each workload alternates between
 /// them in many short measurements.
-pub async fn run_beside_earlier_build() -> Result<Vec<Row>> {
+pub async fn compare_with_earlier_build() -> Result<Vec<Row>> {
     let mut results = [System::Ours, System::Before].map(|system| Works { system, turns: Vec::new() });
     let rounds = rounds(ROUNDS)?;
     for round in 1..=rounds {

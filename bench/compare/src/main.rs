@@ -72,7 +72,9 @@ async fn run(what: &str) -> Result<()> {
         return Ok(());
     }
     let rows = match what {
-        "nats" if before::is_comparing_with_earlier_build() => Box::pin(comparison::run_beside_earlier_build()).await?,
+        "nats" if before::is_comparing_with_earlier_build() => {
+            Box::pin(comparison::compare_with_earlier_build()).await?
+        }
         "nats" => comparison::run(&[System::Nats(Fsync::ServerDefault), System::Nats(Fsync::Always)]).await?,
         "rabbitmq" => comparison::run(&[System::RabbitMq]).await?,
         "yjs" => yjs::run(&std::env::args().skip(2).collect::<Vec<_>>()).await?,

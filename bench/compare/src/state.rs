@@ -72,14 +72,14 @@ async fn measure_in_turns(works: &[Work]) -> Result<Vec<Measurement>> {
         Servers::Ours => conclave_bench::report::OURS,
     };
     let turn = async |servers| match servers {
-        Servers::Etcd => Box::pin(etcd_turn(works)).await,
-        Servers::Ours => Box::pin(our_turn(works)).await,
+        Servers::Etcd => Box::pin(measure_workloads_on_etcd(works)).await,
+        Servers::Ours => Box::pin(measure_conclave(works)).await,
     };
     let all = run_systems_alternately(ROUNDS, &[Servers::Etcd, Servers::Ours], name, turn).await?;
     Ok(all.into_iter().flat_map(|servers| servers.turns).flatten().collect())
 }
 
-async fn etcd_turn(works: &[Work]) -> Result<Vec<Measurement>> {
+async fn measure_workloads_on_etcd(works: &[Work]) -> Result<Vec<Measurement>> {
     let etcd = Etcd::start().await?;
     let mut measurements = Vec::new();
     for work in works {
@@ -89,7 +89,7 @@ async fn etcd_turn(works: &[Work]) -> Result<Vec<Measurement>> {
 }
 
 /// Measures each workload with unary calls and with session frames, on one cluster.
-async fn our_turn(works: &[Work]) -> Result<Vec<Measurement>> {
+async fn measure_conclave(works: &[Work]) -> Result<Vec<Measurement>> {
     let bench = ours::start_cluster().await?;
     let mut measurements = Vec::new();
     for work in works {

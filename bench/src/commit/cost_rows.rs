@@ -42,7 +42,7 @@ fn workload_rows(grouping: Grouping, round: &Round) -> Vec<Row> {
         rows.push(figure("commits", round.rate(), "/s"));
         rows.push(figure("server CPU per commit", cpu_us, "us"));
     }
-    rows.push(figure("server CPU per write", cpu_us / writes, "us").detail(cpu_shares(round)));
+    rows.push(figure("server CPU per write", cpu_us / writes, "us").detail(format_cpu_shares(round)));
     rows
 }
 
@@ -71,7 +71,7 @@ fn server_cpu_us_per_request(round: &Round) -> f64 {
 }
 
 /// Formats each server's share of the servers' CPU time.
-fn cpu_shares(round: &Round) -> String {
+fn format_cpu_shares(round: &Round) -> String {
     let all = server_cpu_seconds(round);
     let shares = servers(round).map(|(process, seconds)| format!("{process} {:.0}%", seconds / all * 100.0));
     shares.collect::<Vec<_>>().join(", ")

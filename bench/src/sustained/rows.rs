@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn losing_a_leader_misses_the_max_latency_and_election_targets_but_not_the_p99_target() {
+    fn run_that_loses_a_leader_fails_the_max_latency_and_election_targets_but_meets_p99() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(5)));
         calls.fail(Duration::from_secs(2), Failure::OutcomeUnknown("the leader was lost".to_owned()));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn calls_that_start_late_miss_only_the_latency_targets_based_on_scheduled_time() {
+    fn late_calls_miss_only_the_latency_targets_measured_from_their_scheduled_start() {
         let mut calls = Calls::default();
         (0..1_000).for_each(|_| calls.acknowledge(Duration::from_millis(300)));
         calls.answered_us.record_n(20_000, 1_000).unwrap();

@@ -56,7 +56,7 @@ mod tests {
     use crate::tests::Scene;
 
     #[tokio::test]
-    async fn flood_of_credentials_is_bounded_and_keeps_the_credential_in_use() {
+    async fn flood_of_credentials_neither_overfills_the_cache_nor_evicts_the_credential_in_use() {
         let scene = Scene::new();
         let entry = Entry { identity: scene.verify(&scene.operator()).await.unwrap(), until: Timestamp(0) };
         let mut cache = Cache::default();

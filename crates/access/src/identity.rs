@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use conclave_auth::{AccessibleRooms, Claims, NEVER, Rights, RoomKeyId, TokenId};
 use conclave_cluster::ClusterTable;
-use conclave_cluster::access::has_ended;
+use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::RoomKeyGrant;
 use conclave_proto::methods::{Call, Kind, Method};
 use conclave_proto::status::ApiError;
@@ -87,7 +87,7 @@ impl Identity {
     pub fn check_revocation(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
-            Some(key) if !has_ended(key, now) => Ok(key.ends_ms.map(Timestamp)),
+            Some(key) if !is_revoked_or_expired(key, now) => Ok(key.ends_ms.map(Timestamp)),
             None if is_operators_key(kid) || table.token_keys.keys().any(|known| known.as_str() == kid) => Ok(None),
             _ => Err(ApiError::token_revoked("key")),
         };

@@ -101,7 +101,7 @@ impl Context<'_> {
 
     /// Returns the project that the field `parent` names, if the caller may manage that project.
     fn project(&self, parent: &str) -> Result<ProjectId, ApiError> {
-        self.manageable(project_in("parent", parent)?)
+        self.manageable(parse_project_name("parent", parent)?)
     }
 
     /// Splits the field `name` into project and id, if the caller may manage the project. The name has the form
@@ -112,7 +112,7 @@ impl Context<'_> {
         let invalid = || ApiError::name_invalid(&NameError { field: "name", rule });
         let (parent, id) = name.split_once(&format!("/{collection}/")).ok_or_else(invalid)?;
         id.parse::<conclave_cluster::KeyId>().map_err(|_| invalid())?;
-        Ok((self.manageable(project_in("name", parent)?)?, id.to_owned()))
+        Ok((self.manageable(parse_project_name("name", parent)?)?, id.to_owned()))
     }
 
     fn manageable(&self, project: ProjectId) -> Result<ProjectId, ApiError> {
@@ -160,19 +160,19 @@ fn full(what: &str, limit: usize) -> ApiError {
 }
 
 /// Parses `projects/{project}`.
-fn project_in(field: &'static str, name: &str) -> Result<ProjectId, ApiError> {
+fn parse_project_name(field: &'static str, name: &str) -> Result<ProjectId, ApiError> {
     let rule = "must begin with projects/{project}; a project has 1 to 63 characters of a-z, 0-9 and inner hyphens";
     let project = name.strip_prefix("projects/").and_then(|project| project.parse().ok());
     project.ok_or_else(|| ApiError::name_invalid(&NameError { field, rule }))
 }
 
 /// Parses a name. An error names `field`, the request field that held the text.
-fn name_in<T: std::str::FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
+fn parse_name_field<T: std::str::FromStr<Err = NameError>>(field: &'static str, text: &str) -> Result<T, ApiError> {
     text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
 }
 
 /// Returns the milliseconds of an optional duration field, which must be between `min_ms` and `max_days`.
-fn ms_in(
+fn parse_bounded_duration_ms(
     field: &str,
     duration: Option<prost_types::Duration>,
     min_ms: u64,

@@ -94,7 +94,7 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn table_holds_no_part_of_a_key_secret_and_another_cluster_token_verifies_no_key() {
+async fn api_key_secret_is_not_in_the_table_and_the_key_is_invalid_under_another_cluster_token() {
     let mut scene = Scene::new();
     let (_, key) = scene.key(Default::default()).await;
     assert_eq!(scene.refusal(&key).await, None);
@@ -107,7 +107,7 @@ async fn table_holds_no_part_of_a_key_secret_and_another_cluster_token_verifies_
 }
 
 #[tokio::test]
-async fn each_revocation_refuses_a_cached_token_and_spares_a_bystander() {
+async fn each_kind_of_revocation_rejects_a_cached_token_but_not_an_unrelated_token() {
     for what in ["key", "token", "participant"] {
         let mut scene = Scene::new();
         let ((name, key), (_, other_key)) = (scene.key(Default::default()).await, scene.key(Default::default()).await);
@@ -129,7 +129,7 @@ async fn each_revocation_refuses_a_cached_token_and_spares_a_bystander() {
 }
 
 #[tokio::test]
-async fn rotated_key_and_its_cached_token_end_with_the_overlap() {
+async fn rotated_key_and_its_cached_token_are_refused_once_the_overlap_period_ends() {
     let mut scene = Scene::new();
     let (name, old) = scene.key(Default::default()).await;
     let token = scene.token(&old, "ada").await;
@@ -153,7 +153,7 @@ async fn operator_still_signs_tokens_after_the_built_in_key_is_revoked() {
 }
 
 #[tokio::test]
-async fn project_key_cannot_become_an_operator_and_admin_token_cannot_get_a_key() {
+async fn project_key_cannot_act_as_operator_and_admin_token_cannot_create_an_api_key() {
     let mut scene = Scene::new();
     let as_operator = v1::CreateApiKeyRequest { parent: DEMO.into(), operator: true, ..Default::default() };
     let ((name, operator), (_, key)) = (scene.key(as_operator.clone()).await, scene.key(Default::default()).await);
@@ -181,7 +181,7 @@ async fn operator_key_creates_no_token_that_would_outlive_its_revocation() {
 }
 
 #[tokio::test]
-async fn only_a_meshagent_key_signs_tokens_without_expiry_and_no_api_key_signs_lists_as_sections() {
+async fn only_meshagent_keys_may_sign_tokens_without_expiry_and_a_list_as_scope_section_is_refused() {
     for (format, without_expiry) in
         [(ApiKeyFormat::Meshagent, None), (ApiKeyFormat::Conclave, Some(ErrorReason::TokenInvalid))]
     {
@@ -202,7 +202,7 @@ async fn only_a_meshagent_key_signs_tokens_without_expiry_and_no_api_key_signs_l
 }
 
 #[tokio::test]
-async fn every_project_method_has_a_handler_and_an_operator_token_calls_no_other_method() {
+async fn exactly_the_project_methods_have_a_handler_and_accept_an_operator_token() {
     let scene = Scene::new();
     let caller = scene.verify(&scene.operator()).await.unwrap();
     let ctx = Context { table: &scene.table, cluster_token: &scene.cluster_token, caller: &caller, now: scene.now };

@@ -98,7 +98,8 @@ impl Verifier {
         table: &ClusterTable,
         now: Timestamp,
     ) -> Result<Identity, ApiError> {
-        let (project, provider, settings) = provider_of(token, table).ok_or_else(ApiError::token_invalid)?;
+        let (project, provider, settings) =
+            find_provider_named_in_token(token, table).ok_or_else(ApiError::token_invalid)?;
         let mut verifying = pin!(self.providers.verify(token, project, settings, now));
         let claims = match poll_fn(|context| Poll::Ready(verifying.as_mut().poll(context))).await {
             Poll::Ready(claims) => claims?.into(),
@@ -115,7 +116,7 @@ impl Verifier {
 
 /// Finds the identity provider that a token claims to come from. If the token has several audiences, uses the first
 /// audience that matches a provider.
-pub(crate) fn provider_of<'a>(
+pub(crate) fn find_provider_named_in_token<'a>(
     token: &str,
     table: &'a ClusterTable,
 ) -> Option<(&'a ProjectId, &'a str, &'a Arc<IdentityProvider>)> {

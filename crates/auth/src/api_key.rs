@@ -25,7 +25,7 @@ pub fn write(kid: Uuid, secret: &str) -> String {
 }
 
 /// Writes a key as `ma-{key id}-{project id}-{secret}`.
-pub fn write_for_meshagent(kid: Uuid, project: &ProjectId, secret: &str) -> String {
+pub fn format_as_meshagent_key(kid: Uuid, project: &ProjectId, secret: &str) -> String {
     // Hyphens separate the parts of the key, so replace each hyphen in a base64-encoded id with a dot.
     let short = |id: Uuid| BASE64_URL_SAFE_NO_PAD.encode(id).replace('-', ".");
     format!("{MESHAGENT_PREFIX}{}-{}-{secret}", short(kid), short(project_uuid(project)))
@@ -61,9 +61,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn both_formats_split_into_the_written_parts(kid: u128, secret in "[a-z0-9_-]{1,64}") {
+        fn api_key_in_either_format_parses_back_to_its_id_secret_and_project(kid: u128, secret in "[a-z0-9_-]{1,64}") {
             let (kid, project) = (Uuid::from_u128(kid), "acme".parse().unwrap());
-            let meshagent = write_for_meshagent(kid, &project, &secret);
+            let meshagent = format_as_meshagent_key(kid, &project, &secret);
             for (key, uuid) in [(write(kid, &secret), None), (meshagent, Some(project_uuid(&project)))] {
                 let parts = split(&key).unwrap();
                 prop_assert_eq!((parts.kid, parts.secret, parts.project), (kid.to_string(), &secret[..], uuid));
@@ -74,12 +74,12 @@ mod tests {
     #[test]
     fn meshagent_format_writes_hyphens_in_ids_as_dots() {
         let project = "00000000-0000-0000-0000-000000000000".parse().unwrap();
-        let key = write_for_meshagent(Uuid::from_bytes([0xfb; 16]), &project, "s-t");
+        let key = format_as_meshagent_key(Uuid::from_bytes([0xfb; 16]), &project, "s-t");
         assert_eq!(key, "ma-._v7._v7._v7._v7._v7.w-AAAAAAAAAAAAAAAAAAAAAA-s-t");
     }
 
     #[test]
-    fn incomplete_keys_and_tokens_are_not_split() {
+    fn split_returns_none_for_an_incomplete_api_key_or_a_token() {
         for text in
             ["", "ck_", "ck_abc", "ma-", "ma-a-b-c", "ma-AAAAAAAAAAAAAAAAAAAAAA-AAAAAAAAAAAAAAAAAAAAAA", "ey.e.e"]
         {

@@ -73,7 +73,7 @@ impl RoomKeyId {
         }
         let bytes = hex::decode(digits).ok()?;
         let (address, signature) = bytes.split_at(ADDRESS_BYTES);
-        if !seal::begins_tag(&root.0, LABEL, &signed_bytes(address, bytes.len(), prefix), signature) {
+        if !seal::hmac_tag_has_prefix(&root.0, LABEL, &signed_bytes(address, bytes.len(), prefix), signature) {
             return None;
         }
         let (slot, rest) = address.split_first_chunk()?;
@@ -102,7 +102,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn written_key_verifies_until_one_digit_changes(
+        fn room_key_text_verifies_and_is_refused_if_one_digit_is_changed(
             slot: u16, room: u64, number in 0..=MAX_NUMBER, is_invite: bool, short: bool, at: prop::sample::Index,
         ) {
             let id = RoomKeyId { room: RoomUid { slot: Slot(slot), number: RoomNumber(room) }, number, is_invite };
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn key_with_another_prefix_length_or_cluster_is_refused() {
+    fn room_key_is_refused_with_a_changed_prefix_or_length_or_in_another_cluster() {
         let key = ID.write(&ROOT, "view_", KeyLength::Long);
         assert_eq!(RoomKeyId::verify(&ROOT, &key.replace("view_", "room_")), None);
         assert_eq!(RoomKeyId::verify(&ROOT, &key[..5 + 48]), None);
@@ -130,7 +130,7 @@ mod tests {
 
     /// Users hold these keys, so the format must never change. Python's `hmac` computed the expected value.
     #[test]
-    fn written_key_has_a_fixed_format() {
+    fn text_form_of_a_room_key_never_changes() {
         assert_eq!(ID.write(&ROOT, "as_", KeyLength::Short), "as_00030000000000000004000000053d82801cb9b7dd7b41f1");
     }
 }

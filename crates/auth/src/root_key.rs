@@ -45,7 +45,7 @@ impl RootKey {
     pub fn is_signing_secret(&self, kid: &str, secret: &str) -> bool {
         let mut tag = [0; 32];
         hex::decode_to_slice(secret, &mut tag).is_ok()
-            && seal::begins_tag(&self.0, b"conclave signing key 1", kid.as_bytes(), &tag)
+            && seal::hmac_tag_has_prefix(&self.0, b"conclave signing key 1", kid.as_bytes(), &tag)
     }
 
     /// Encrypts and authenticates a secret's value with the key of its project. `nonce` must be random.
@@ -89,7 +89,7 @@ mod tests {
     const ROOM: RoomUid = RoomUid { slot: Slot(3), number: RoomNumber(4) };
 
     #[test]
-    fn secret_is_decrypted_only_unchanged_at_its_place_in_its_cluster() {
+    fn secret_decrypts_only_if_unmodified_and_with_the_same_project_room_name_and_root_key() {
         let (project, name) = ("acme".parse().unwrap(), "db/password".parse().unwrap());
         let place = SecretPlace { project: &project, room: ROOM, name: &name };
         let stored = ROOT.encrypt_secret(place, [2; NONCE_BYTES], b"hunter2");

@@ -14,7 +14,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::claims::{GrantedPath, MessagingRights, PathRights, QueueRights, Queues, Rights, RoomRights};
-use later_sections::LaterSections;
+use later_sections::SectionsAfterFirstRelease;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ApiGrantJson {
@@ -31,7 +31,7 @@ pub(crate) struct ApiGrantJson {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     admin: Option<AdminSection>,
     #[serde(flatten)]
-    later: LaterSections,
+    later: SectionsAfterFirstRelease,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -166,18 +166,18 @@ impl ApiGrantJson {
                 send,
                 read: receive,
             }),
-            sync: section_for_path_rights(
+            sync: path_rights_to_grant_section(
                 &rights.sync,
                 |path, read_only| PathGrant { path, read_only },
                 |paths| DocumentRightsJson { paths },
             ),
-            state: section_for_path_rights(
+            state: path_rights_to_grant_section(
                 &rights.state,
                 |path, read_only| KeyGrant { path, read_only },
                 |paths| KeyValueRightsJson { paths },
             ),
             admin: rights.admin.then_some(AdminSection {}),
-            later: LaterSections::of(rights),
+            later: SectionsAfterFirstRelease::of(rights),
         }
     }
 }
@@ -209,7 +209,7 @@ fn path_rights_from_grants<G>(grants: &Option<Vec<G>>, path_and_read_only: fn(&G
     }
 }
 
-fn section_for_path_rights<G, S>(
+fn path_rights_to_grant_section<G, S>(
     rights: &PathRights,
     new_grant: fn(String, bool) -> G,
     section: fn(Option<Vec<G>>) -> S,

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn paths_keep_their_order_and_a_whole_scope_wins() {
+    fn scope_paths_keep_their_order_and_a_scope_without_a_path_covers_all_paths() {
         let rights = Rights::from_scopes(&["messaging.read", "state.read=config/*", "state=locks/a=b"]).unwrap();
         let state = PathRights::Paths(vec![path("config/*", true), path("locks/a=b", false)]);
         let messaging = MessagingRights { read: true, ..Default::default() };

@@ -21,7 +21,7 @@ pub(crate) fn tag(secret: &[u8; 32], label: &'static [u8], body: &[u8]) -> [u8; 
 
 /// Checks in constant time that the body's HMAC tag begins with `start`. The caller must require a fixed length of
 /// `start`, because a very short prefix is easy to guess.
-pub(crate) fn begins_tag(secret: &[u8; 32], label: &'static [u8], body: &[u8], start: &[u8]) -> bool {
+pub(crate) fn hmac_tag_has_prefix(secret: &[u8; 32], label: &'static [u8], body: &[u8], start: &[u8]) -> bool {
     mac(secret, label, body).verify_truncated_left(start).is_ok()
 }
 

@@ -186,7 +186,7 @@ pub fn verify(token: &str, keys: &impl KeyLookup, now: Timestamp) -> Result<Clai
     let token = jsonwebtoken::decode::<TokenClaims>(token, &secret, &validation(keys.audience()))
         .map_err(|_| TokenError::Invalid)?;
     // A token with unknown critical header extensions must be rejected (RFC 7515, 4.1.11).
-    if token.header.crit.is_some() || !token.claims.follows_rules_of(keys.kind(&key.kid), &key.project) {
+    if token.header.crit.is_some() || !token.claims.is_valid_for_key_kind(keys.kind(&key.kid), &key.project) {
         return Err(TokenError::Invalid);
     }
     token.claims.checked(key.project, now)
@@ -277,7 +277,7 @@ struct Grant {
 }
 
 impl TokenClaims {
-    fn follows_rules_of(&self, kind: KeyKind, project: &ProjectId) -> bool {
+    fn is_valid_for_key_kind(&self, kind: KeyKind, project: &ProjectId) -> bool {
         let names_project =
             self.sub == project.as_str() || (kind != KeyKind::BuiltIn && self.sub == project_uuid(project).to_string());
         let mut sections =

@@ -61,7 +61,9 @@ async fn run(command: Command) -> Result<()> {
         Command::Token { command } => verbs::token::run(command).await,
         Command::Projects { flags, command } => verbs::projects::run(&flags, command).await,
         Command::Keys { flags, command } => verbs::api_keys::run(&flags, command).await,
-        Command::Participants { flags, command } => verbs::revocations::change_participant(&flags, command).await,
+        Command::Participants { flags, command } => {
+            verbs::revocations::revoke_or_restore_participant(&flags, command).await
+        }
         Command::Revocations { flags } => verbs::revocations::list(&flags).await,
         Command::Providers { flags, command } => verbs::providers::run(&flags, command).await,
         Command::Mesh(_) => unreachable!("`main` runs this command outside of the runtime"),

@@ -41,7 +41,8 @@ pub async fn find_cluster(config: &HostConfig, client: &MetaClient) -> Option<Cl
 pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Option<ClusterTable> {
     let own = config.own_address().to_string();
     let is_founder = config.bootstrap.initial_hosts.iter().any(|host| host.to_string() == own);
-    let was_founder = matches!(used_folder(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
+    let was_founder =
+        matches!(open_data_folder_if_used(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
     // Without an `advertise` setting, a host uses its listen address. If that address is a name, it may resolve to one
     // of the initial hosts, which makes this host a founder.
     let may_be_founder = !config.bootstrap.initial_hosts.is_empty()
@@ -54,7 +55,7 @@ pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Optio
 }
 
 /// Opens the data folder if a host has used it before.
-pub fn used_folder(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
+pub fn open_data_folder_if_used(config: &HostConfig) -> Result<Option<DataFolder>, FolderError> {
     match DataFolder::open_existing_node_folder(&config.data, &config.cluster.token) {
         Ok(folder) => Ok(Some(folder)),
         Err(FolderError::Unknown { .. }) => Ok(None),
@@ -63,7 +64,7 @@ pub fn used_folder(config: &HostConfig) -> Result<Option<DataFolder>, FolderErro
 }
 
 /// Decides whether the host at the address `own` opens its data folder as a founder of its cluster or as a host that
-/// joined. `used` is the result of [`used_folder`]. [`DataFolder::open`] refuses the returned origin if the folder
+/// joined. `used` is the result of [`open_data_folder_if_used`]. [`DataFolder::open`] refuses the returned origin if the folder
 /// records a different one.
 pub fn choose(
     config: &HostConfig,
@@ -123,7 +124,7 @@ mod tests {
             ..HostFlags::default()
         };
         let config = load_host(&flags, &[("CONCLAVE_CLUSTER_TOKEN".to_owned(), TOKEN.to_owned())]).unwrap();
-        let used = used_folder(&config).unwrap();
+        let used = open_data_folder_if_used(&config).unwrap();
         choose(&config, own, used.as_ref(), is_cluster_found).map_err(|error| error.to_string())
     }
 
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn founder_starts_with_join_alone_but_not_with_initial_hosts_that_omit_it() {
+    fn restarted_founder_may_omit_initial_hosts_but_must_be_listed_if_they_are_given() {
         let data = TempDir::new().unwrap();
         DataFolder::open(data.path(), &TOKEN.parse().unwrap(), founder()).unwrap();
         assert_eq!(chosen(&data, "a:1", None, JOIN, false), Ok(founder()));

@@ -50,7 +50,7 @@ static EMPTY: ProjectAccess = ProjectAccess {
 };
 
 /// True if the key was revoked, or if it expires at or before `now`.
-pub fn has_ended(key: &ApiKeyRecord, now: Timestamp) -> bool {
+pub fn is_revoked_or_expired(key: &ApiKeyRecord, now: Timestamp) -> bool {
     key.revoked || key.ends_ms.is_some_and(|end| end <= now.0)
 }
 

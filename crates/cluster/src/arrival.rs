@@ -11,7 +11,7 @@ use conclave_types::NodeUuid;
 use futures::future::join_all;
 use tokio::time::{Instant, timeout};
 
-use crate::balance::{ask_hosts, group_that_needs};
+use crate::balance::{ask_hosts, group_lacking_majority_without_node};
 use crate::client::{Backoff, MetaClient, MetaClientError};
 use crate::identity::{DataFolder, FolderError};
 use crate::table::{ClusterTable, TableRevision};
@@ -36,7 +36,7 @@ pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
 /// True if the cluster table lists the node id that is stored in the data folder at `path`. A host records the cluster
 /// id only after it has been listed. After a crash, a folder may thus look new although it holds votes and acknowledged
 /// writes. Such a host must start with its existing data, and must not [wait to replace its own
-/// node](wait_until_place_can_be_taken). That wait could last forever, because the node's Raft groups may need this
+/// node](wait_until_node_is_replaceable). That wait could last forever, because the node's Raft groups may need this
 /// folder for a majority.
 pub fn is_listed(path: &Path, token: &ClusterToken, table: &ClusterTable) -> bool {
     DataFolder::open_existing_node_folder(path, token).is_ok_and(|folder| table.node(folder.node()).is_some())
@@ -85,7 +85,7 @@ async fn table_of(client: &MetaClient, address: &str) -> Option<ClusterTable> {
 /// Taking a node's place retires its replicas for ever. But the node's old data folder may be intact and merely
 /// unmounted, and a Raft group that has lost its majority may need that folder to recover. The host therefore waits
 /// until each of the node's groups has a majority without the node.
-pub async fn wait_until_place_can_be_taken(
+pub async fn wait_until_node_is_replaceable(
     client: &MetaClient,
     mut table: ClusterTable,
     advertise: &str,
@@ -109,7 +109,9 @@ pub async fn wait_until_place_can_be_taken(
         }
         // Stop waiting if the old node itself answers. That node still listens on this host's address, so this host
         // will fail to bind the address and cannot replace the node.
-        let Some(group) = group_that_needs(&table, &reports, node).filter(|_| !reports.contains_key(&node)) else {
+        let Some(group) =
+            group_lacking_majority_without_node(&table, &reports, node).filter(|_| !reports.contains_key(&node))
+        else {
             return table;
         };
         if Instant::now() >= warn_at {
@@ -141,7 +143,7 @@ mod tests {
     use crate::table::tests::sample;
 
     #[test]
-    fn empty_folder_under_a_known_address_becomes_that_node_with_a_higher_store_number() {
+    fn empty_folder_at_a_known_address_takes_over_that_node_id_with_a_higher_store_number() {
         let root = tempfile::tempdir().unwrap();
         assert!(is_new(root.path(), &token()));
         let folder = DataFolder::open(root.path(), &token(), Origin::Joined).unwrap();
@@ -149,14 +151,14 @@ mod tests {
         let mut table = sample();
         table.nodes.get_mut(&NodeUuid([2; 16])).unwrap().store = 5_000;
         for seconds in [1_000, 9_000] {
-            folder.enter_cluster(&table, "host-2:7000", seconds).unwrap();
+            folder.prepare_folder_for_existing_cluster(&table, "host-2:7000", seconds).unwrap();
             assert_eq!((folder.node(), folder.store()), (NodeUuid([2; 16]), 5_001), "also if the clock is behind");
         }
         assert!(!is_new(root.path(), &token()));
     }
 
     #[test]
-    fn folder_that_is_listed_but_lacks_the_cluster_id_keeps_its_node_and_its_store() {
+    fn folder_of_a_listed_node_without_a_cluster_id_keeps_its_node_id_and_store_number() {
         let root = tempfile::tempdir().unwrap();
         let mut table = sample();
         assert!(!is_listed(root.path(), &token(), &table));
@@ -166,17 +168,17 @@ mod tests {
         let listed = table.nodes.remove(&NodeUuid([2; 16])).unwrap();
         table.nodes.insert(node, Node { node, ..listed });
         assert!(is_new(root.path(), &token()) && is_listed(root.path(), &token(), &table));
-        folder.enter_cluster(&table, "host-2:7000", 1_000).unwrap();
+        folder.prepare_folder_for_existing_cluster(&table, "host-2:7000", 1_000).unwrap();
         assert_eq!((folder.node(), folder.store(), folder.cluster()), (node, FIRST_STORE, Some(table.cluster)));
     }
 
     #[test]
-    fn under_an_unknown_address_only_a_founder_gives_up_its_first_store() {
+    fn new_folder_at_an_unlisted_address_gets_a_higher_store_number_only_if_it_is_a_founders() {
         for (origin, store) in [(Origin::Joined, FIRST_STORE), (founder(), 1_000)] {
             let root = tempfile::tempdir().unwrap();
             let folder = DataFolder::open(root.path(), &token(), origin).unwrap();
             let node = folder.node();
-            folder.enter_cluster(&sample(), "host-9:7000", 1_000).unwrap();
+            folder.prepare_folder_for_existing_cluster(&sample(), "host-9:7000", 1_000).unwrap();
             assert_eq!((folder.node(), folder.store()), (node, store));
         }
     }

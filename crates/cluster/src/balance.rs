@@ -75,7 +75,11 @@ pub async fn ask_hosts(client: &MetaClient, table: &ClusterTable) -> Reports {
 }
 
 /// Returns a group that has no healthy majority without `node`. Checks the metadata group and the node's own shards.
-pub(crate) fn group_that_needs(table: &ClusterTable, reports: &Reports, node: NodeUuid) -> Option<LostGroup> {
+pub(crate) fn group_lacking_majority_without_node(
+    table: &ClusterTable,
+    reports: &Reports,
+    node: NodeUuid,
+) -> Option<LostGroup> {
     let health = Health::new(table, reports);
     let is_concerned =
         |group: GroupId| group == GroupId::META || table.running_replicas(group).any(|replica| replica.node == node);
@@ -168,7 +172,7 @@ impl Controller {
         let ready = memory.ready.observe(reports.iter().filter(|(_, host)| host.ready).map(|(node, _)| *node), now);
         let mut health = Health::new(table, &reports);
         memory.load.observe(&health, now);
-        let failing = memory.failing.observe(health.targets_without_replica(), now);
+        let failing = memory.failing.observe(health.move_targets_not_running_replica(), now);
         health.avoided = memory.avoided.observe(&failing, &away, now);
 
         let change = decide(&health, &Waits { away, failing }, &self.rules);

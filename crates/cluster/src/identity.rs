@@ -228,7 +228,12 @@ impl DataFolder {
     ///
     /// If the cluster table already lists the node that this data folder belongs to, the folder keeps its store and
     /// only records the cluster id.
-    pub fn enter_cluster(&self, table: &ClusterTable, advertise: &str, unix_seconds: u32) -> Result<(), FolderError> {
+    pub fn prepare_folder_for_existing_cluster(
+        &self,
+        table: &ClusterTable,
+        advertise: &str,
+        unix_seconds: u32,
+    ) -> Result<(), FolderError> {
         let predecessor = table.present_nodes().find(|node| node.address == advertise);
         self.identity.change(|record| {
             if table.node(record.node).is_some() {

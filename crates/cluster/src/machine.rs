@@ -38,12 +38,15 @@ impl MetaMachine {
     /// Loads the state machine from the engine. Also returns a watch on the table that it publishes.
     pub fn open(engine: Arc<dyn Engine>) -> Result<(MetaMachine, TableWatch), EngineError> {
         let (published, watch) = watch::channel(None);
-        Ok((MetaMachine::publishing_to(engine, published)?, watch))
+        Ok((MetaMachine::load_and_publish_table(engine, published)?, watch))
     }
 
     /// Loads the state machine from the engine. The state machine sends each version of the cluster table to
     /// `published`, unless that channel already holds the same or a later revision.
-    pub(crate) fn publishing_to(engine: Arc<dyn Engine>, published: TableSender) -> Result<MetaMachine, EngineError> {
+    pub(crate) fn load_and_publish_table(
+        engine: Arc<dyn Engine>,
+        published: TableSender,
+    ) -> Result<MetaMachine, EngineError> {
         let table = load(engine.as_ref())?;
         publish(&published, table.clone());
         Ok(MetaMachine { engine, table, published })

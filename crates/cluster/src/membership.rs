@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_whose_table_is_older_than_a_member_changes_nothing() {
+    fn leader_changes_no_membership_if_a_member_is_too_new_for_its_cluster_table() {
         let table = crate::table::tests::sample();
         let with_member = |id| GroupStatus { group: GroupId::META, ..status(&[1, 2, id], &[], &[]) };
         assert!(matches!(next_membership_step(&with_member(1_011), &table), Step::Add(ReplicaId(3), _)));

@@ -59,7 +59,7 @@ pub(crate) async fn open(
     engine: Arc<dyn Engine>,
     table: TableSender,
 ) -> Result<Group, StartError> {
-    let machine = MetaMachine::publishing_to(engine, table)?;
+    let machine = MetaMachine::load_and_publish_table(engine, table)?;
     Ok(raft.open(GroupId::META, replica, Box::new(machine)).await?)
 }
 
@@ -91,7 +91,7 @@ impl Keeper {
                 biased;
                 () = cancelled.cancelled() => return Ok(()),
                 () = self.wait_for_table(|table| self.has_moved_away(table, replica).then_some(())) => {}
-                () = self.do_the_leaders_work(&group) => {}
+                () = self.run_metadata_leader_tasks(&group) => {}
             }
             self.endpoint.group.write().take();
             group.shutdown().await;
@@ -109,7 +109,7 @@ impl Keeper {
 
     /// Runs the background tasks of the metadata group's leader. Never returns, even after these tasks have ended: the
     /// caller would then erase the replica, although the replica has only failed.
-    async fn do_the_leaders_work(&self, group: &Group) {
+    async fn run_metadata_leader_tasks(&self, group: &Group) {
         tokio::join!(
             keep_membership_in_sync(group.clone(), self.endpoint.table.clone()),
             feature_level::keep_raising_feature_level(&self.endpoint, &self.client, group.clone()),

@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_step_of_erasing_retires_the_replica_and_marks_the_work() {
+    fn first_step_of_erasing_records_the_replica_as_retired_and_the_erase_as_unfinished() {
         let engine = MemoryEngine::new();
         engine.write(marks(GroupId(300), ReplicaId(1_012))).unwrap();
         assert_eq!(unfinished(&engine).unwrap(), [GroupId(300)]);

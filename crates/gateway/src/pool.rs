@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connection_that_times_out_is_reported_as_not_sent() {
+    async fn call_whose_connection_attempt_times_out_is_reported_as_not_sent() {
         let socket = tokio::net::TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
         // Linux ignores further connection attempts once one connection waits in a backlog of size 0.

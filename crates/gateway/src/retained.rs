@@ -49,7 +49,7 @@ impl ResendMemoryBudget {
         fits
     }
 
-    pub fn release_long_lived(&self, bytes: usize) {
+    pub fn release_long_lived_bytes(&self, bytes: usize) {
         self.long_lived.fetch_sub(bytes, Ordering::Relaxed);
         self.release(bytes);
     }
@@ -74,7 +74,7 @@ mod tests {
         assert!(!budget.has_room());
         budget.release(60);
         assert!(budget.has_room(), "half is left");
-        budget.release_long_lived(20);
+        budget.release_long_lived_bytes(20);
         assert!(budget.reserve_long_lived(1));
         assert_eq!(budget.used_bytes(), 31);
     }

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn refusal_of_a_new_method_does_not_reveal_an_earlier_attempts_outcome() {
+    fn not_yet_available_error_may_be_returned_before_the_duplicate_check() {
         assert!(may_be_returned_before_duplicate_check(&ApiError::new(ErrorReason::NotYetAvailable, "").into()));
     }
 

@@ -97,7 +97,7 @@ pub struct RetryLoop<'a> {
 impl<'a> RetryLoop<'a> {
     /// Starts a retry loop that keeps retrying for at most `retry_timeout`.
     pub fn new(core: &'a Core, shard: ShardId, retry_timeout: Duration) -> Self {
-        let serving_before_attempt = core.router.serving_hint(shard);
+        let serving_before_attempt = core.router.serving_leader_and_term(shard);
         let give_up_at = core.clock.monotonic() + retry_timeout;
         RetryLoop { core, shard, asked: None, serving_before_attempt, hops: 0, give_up_at }
     }
@@ -113,7 +113,7 @@ impl<'a> RetryLoop<'a> {
 
     /// Returns the host for the next attempt.
     pub fn target(&mut self) -> Result<ShardHost, Verdict> {
-        self.serving_before_attempt = self.core.router.serving_hint(self.shard);
+        self.serving_before_attempt = self.core.router.serving_leader_and_term(self.shard);
         if self.asked.is_none() {
             self.asked = self.core.router.first(self.shard);
         }
@@ -277,7 +277,7 @@ impl<'a> RetryLoop<'a> {
     async fn wait_for_leader_announcement(&self, most: Duration) -> bool {
         // First check whether the announcement has already arrived. A new leader may refuse the attempt just before it
         // is ready, and its announcement can reach the gateway before that refusal.
-        let serving = self.core.router.serving_hint(self.shard);
+        let serving = self.core.router.serving_leader_and_term(self.shard);
         if serving.is_some() && serving != self.serving_before_attempt {
             return true;
         }
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn call_falls_back_to_the_known_leader_without_waiting_at_most_max_hops_times() {
+    async fn call_retries_the_known_leader_immediately_up_to_max_hops_times_and_then_waits() {
         let core = Core::new(GatewayOptions::default(), Arc::new(ManualClock::default()));
         core.router.replace_map(ShardMap { revision: 1, shards: vec![(1..=3).map(host).collect()] });
         core.router.learn(SHARD, LeaderHint { node: host(3).node, term: 5 });

@@ -146,7 +146,7 @@ impl Router {
     }
 
     /// Returns the leader and term of the shard, if that leader is known to be serving.
-    pub fn serving_hint(&self, shard: ShardId) -> Option<LeaderHint> {
+    pub fn serving_leader_and_term(&self, shard: ShardId) -> Option<LeaderHint> {
         self.known(shard).filter(|known| known.serves).map(|known| known.hint)
     }
 

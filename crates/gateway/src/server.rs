@@ -62,7 +62,7 @@ where
         let handles_goaway = Arc::new(AtomicBool::new(false));
         let noted = handles_goaway.clone();
         let service = service.clone().map_request(move |request: Request<hyper::body::Incoming>| {
-            if is_from_grpc_library(request.headers()) {
+            if is_from_official_grpc_library(request.headers()) {
                 noted.store(true, Ordering::Relaxed);
             }
             request.map(Body::new)
@@ -107,7 +107,7 @@ where
 /// Returns true if the client uses an official gRPC library. After an HTTP/2 GOAWAY, the official libraries open a new
 /// connection and retry the unsent requests. A client that uses tonic, which is built on hyper, fails its next request
 /// instead.
-fn is_from_grpc_library(headers: &HeaderMap) -> bool {
+fn is_from_official_grpc_library(headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).and_then(|agent| agent.to_str().ok()).unwrap_or_default();
     agent.split(' ').any(|word| word.starts_with("grpc-"))
 }

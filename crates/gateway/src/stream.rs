@@ -330,6 +330,6 @@ impl Request {
 
 impl Drop for Request {
     fn drop(&mut self) {
-        self.budget.release_long_lived(self.message.len());
+        self.budget.release_long_lived_bytes(self.message.len());
     }
 }

@@ -296,7 +296,7 @@ impl Shard {
     /// Transfers leadership to another replica if this node's wall clock is far from the other voters' clocks. Called
     /// before a new leader timestamps any entry. Returns true if leadership was transferred. If the transfer fails,
     /// this node leads anyway, and its timestamps start close to the median of the voters' clocks.
-    async fn transfer_if_clock_is_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
+    async fn transfer_leadership_if_clock_skewed(&self, clock: &dyn Clock, voters: &VoterClocksOf) -> bool {
         // Ignore a read error here. `Shard::begin` reads the same value again and logs the error.
         let applied = self.last_applied_timestamp().unwrap_or_default();
         let Some(skewed_ms) = clock_skew_beyond_tolerance_ms(applied, clock, &*voters(&self.group)) else {
@@ -362,7 +362,7 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
             Leadership::Leader { term } if led.as_ref().is_some_and(|leading| leading.term == term) => {}
             Leadership::Leader { term } => {
                 shard.end();
-                if !shard.transfer_if_clock_is_skewed(&*clock, &voters).await {
+                if !shard.transfer_leadership_if_clock_skewed(&*clock, &voters).await {
                     shard.begin(term, &clock, &voters);
                     if let Ok(leading) = shard.leading() {
                         shard.leader_tasks.iter().for_each(|task| shard.spawn(task(shard.clone(), leading.clone())));
@@ -383,7 +383,7 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
             changed = leadership.changed() => if changed.is_err() { break },
             () = ended_by_itself => {
                 shard.end();
-                if shard.cancel.run_until_cancelled(wait_before_retaking(&shard.group)).await.is_none() {
+                if shard.cancel.run_until_cancelled(wait_before_recreating_leader_state(&shard.group)).await.is_none() {
                     break;
                 }
             }
@@ -394,7 +394,7 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
 
 /// Waits for [`RETAKE_PAUSE`], and then until no leadership transfer is in progress. If the shard resumed serving
 /// during a transfer, it would announce itself to the gateways as the leader, but would have to refuse their calls.
-async fn wait_before_retaking(group: &Group) {
+async fn wait_before_recreating_leader_state(group: &Group) {
     loop {
         tokio::time::sleep(RETAKE_PAUSE).await;
         if !group.is_handing_over() {

@@ -131,7 +131,7 @@ impl Api {
             .header("mcp-protocol-version", PROTOCOL_VERSION)
             .header("conclave-call", random_id()?)
             .body(Full::from(body.to_string()))?;
-        self.call(request, Repeating::Harmless, answer::from_tool).await
+        self.call(request, Repeating::Harmless, answer::parse_tool_response).await
     }
 
     /// Returns a request builder with the gateway's full URI and, if there is a key, the `Authorization` header.
@@ -154,7 +154,7 @@ impl Api {
         if !body.is_empty() {
             request = request.header(CONTENT_TYPE, "application/json");
         }
-        self.call(request.body(Full::new(body))?, repeating, answer::from_management).await
+        self.call(request.body(Full::new(body))?, repeating, answer::parse_management_api_response).await
     }
 
     async fn call(
@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn call_that_may_have_had_its_effect_is_repeated_only_if_that_is_harmless() {
+    fn call_that_may_have_taken_effect_is_retried_only_if_a_repeat_is_harmless() {
         let refusal = |status| anyhow::Error::new(Refusal { status, error: String::new(), message: String::new() });
         for (error, harmless, duplicates) in [
             (NoAnswer::NotConnected(String::new()).into(), Some(RECONNECT_LIMIT), Some(RECONNECT_LIMIT)),

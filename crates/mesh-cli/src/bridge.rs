@@ -58,7 +58,7 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
     let mut stop = pin!(stop_signal()?);
     let gateway = Gateway::new(args.slot, Duration::from_secs(args.hold), address)?;
     let mut input = stdio::read_lines()?;
-    let (output, written) = stdio::write_lines()?;
+    let (output, written) = stdio::start_stdout_writer()?;
     let bridge = Bridge {
         gateway,
         output,
@@ -81,14 +81,14 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
                 () = &mut stop => break,
             }
         }
-        // Let the open calls finish before `free_window` gives up this editor window's lease on the agent. A call that
+        // Let the open calls finish before `release_agent_lease` gives up this editor window's lease on the agent. A call that
         // arrived later would take the lease again.
         drop(pings);
         bridge.closing.cancel();
         let _ = timeout(SHUTDOWN_STEP, open_lines.count()).await;
     }
     // If the gateway does not answer in time, the window's lease expires by itself.
-    let _ = timeout(SHUTDOWN_STEP, bridge.gateway.free_window()).await;
+    let _ = timeout(SHUTDOWN_STEP, bridge.gateway.release_agent_lease()).await;
     drop(bridge);
     let _ = timeout(SHUTDOWN_STEP, written).await;
     Ok(())
@@ -137,7 +137,7 @@ impl Bridge {
     fn accept_message(&self, message: Value) -> LocalBoxFuture<'_, Option<Value>> {
         let answer = match Incoming::parse(message) {
             // Editors restart a server that misses a ping, so the answer must not depend on the gateway.
-            Incoming::Request(request) if request.method() == "ping" => Some(request.result_response(json!({}))),
+            Incoming::Request(request) if request.method() == "ping" => Some(request.build_result_response(json!({}))),
             Incoming::Request(request) => return self.accept_request(request),
             Incoming::Cancellation { id } => {
                 if let Some(cancelled) = self.open_calls.borrow().get(&id.to_string()) {
@@ -162,11 +162,11 @@ impl Bridge {
         }
         if open_calls.len() >= MAX_OPEN_CALLS {
             let message = format!("{MAX_OPEN_CALLS} calls are open already. Try again when one of them has ended.");
-            return ready(Some(Failure::new("unavailable", message).response_to(&request))).boxed_local();
+            return ready(Some(Failure::new("unavailable", message).fallback_response(&request))).boxed_local();
         }
         let cancelled = if request.is_wait() { self.closing.child_token() } else { CancellationToken::new() };
         open_calls.insert(key.clone(), cancelled.clone());
-        self.gateway.note_editor(&request);
+        self.gateway.remember_editor_name(&request);
         Box::pin(async move {
             let call = Call::new(&self.gateway, &self.output, &request);
             let waits = usize::from(request.is_wait());

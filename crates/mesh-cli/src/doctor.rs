@@ -157,13 +157,13 @@ fn check_editor(
         ensure!(exists, "{file} names the program {name}, which is missing or not executable; run `{repair}`");
     }
     let hold = entry::hold_seconds(editor, &entry).unwrap_or(DEFAULT_HOLD_SECONDS);
-    let limit = limit_seconds(editor, &entry);
+    let limit = call_timeout_seconds(editor, &entry);
     let times = format!("{} ends a call after {limit} s and a wait has a hold of {hold} s", editor.title);
     ensure!(limit > hold as f64, "{times}, but the time limit in {file} must be above the hold; run `{repair}`");
     Ok(format!("{file} is in order; {times}"))
 }
 
-fn limit_seconds(editor: &Editor, entry: &Value) -> f64 {
+fn call_timeout_seconds(editor: &Editor, entry: &Value) -> f64 {
     let set = editor.limit.as_ref().and_then(|limit| Some(entry[limit.key].as_f64()? / limit.units_per_second as f64));
     set.unwrap_or(editor.default_limit_seconds as f64)
 }
@@ -191,7 +191,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn fresh_setup_of_every_editor_passes() {
+    fn doctor_check_passes_right_after_setup_for_every_editor() {
         for editor in &EDITORS {
             for http in [false, editor.name != "claude-desktop"] {
                 let home = Home::new();
@@ -206,7 +206,7 @@ mod tests {
 
     #[cfg(unix)]
     #[test]
-    fn low_time_limit_missing_program_and_broken_file_are_each_named() {
+    fn doctor_reports_a_low_time_limit_a_missing_program_and_a_broken_file() {
         let home = Home::new();
         let request = home.request("codex");
         home.install(&request).unwrap();

@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn flag_goes_before_variable_and_variable_before_last_editor() {
+    fn editor_is_chosen_by_flag_then_by_environment_variable_then_by_last_use() {
         let home = tempfile::tempdir().unwrap();
         let mut machine = Machine::with_home(home.path());
         assert!(choose(&machine, None, None).unwrap_err().to_string().contains("--editor"));

@@ -27,7 +27,7 @@ pub(crate) struct GoArgs {
 pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) -> Result<()> {
     let machine = Machine::from_environment()?;
     let options = Some(args.options).filter(|options| *options != Options::default());
-    let known = launch::known_slot(&machine, &args.run)?;
+    let known = launch::find_agent_and_meshwork(&machine, &args.run)?;
     // If the user was invited to run this agent, start the editor at once. An invited guest has no account to log in
     // to, and the agent already exists.
     if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot)) {
@@ -36,7 +36,7 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     let login = login::find_or_ask(address).await?;
     let api = Api::new(&login)?;
     let meshworks = lookup::meshworks(&api).await?;
-    let slot = match (known, obvious_meshwork(&meshworks, &args.run.agent)) {
+    let slot = match (known, unambiguous_meshwork(&meshworks, &args.run.agent)) {
         (Some(slot), _) => slot,
         (None, Some(mesh)) => Slot::new(mesh, &args.run.agent)?,
         (None, None) => Slot::new(&ask_for_meshwork(&meshworks)?, &args.run.agent)?,
@@ -56,7 +56,7 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
 
 /// Chooses a meshwork (a team of agents) if the choice is unambiguous: there is only one meshwork, or only one contains
 /// `agent`.
-fn obvious_meshwork<'a>(meshworks: &'a Meshworks, agent: &str) -> Option<&'a String> {
+fn unambiguous_meshwork<'a>(meshworks: &'a Meshworks, agent: &str) -> Option<&'a String> {
     let mut candidates =
         meshworks.iter().filter(|(_, agents)| meshworks.len() == 1 || agents.iter().any(|name| name == agent));
     let (name, _) = candidates.next()?;
@@ -76,15 +76,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn meshwork_is_obvious_if_it_is_the_only_one_or_the_only_one_with_the_agent() {
+    fn meshwork_is_chosen_automatically_if_it_is_the_only_one_or_the_only_one_with_the_agent() {
         let mut meshworks = Meshworks::new();
-        assert_eq!(obvious_meshwork(&meshworks, "backend"), None);
+        assert_eq!(unambiguous_meshwork(&meshworks, "backend"), None);
         meshworks.insert("blog".to_owned(), Vec::new());
-        assert_eq!(obvious_meshwork(&meshworks, "backend").unwrap(), "blog");
+        assert_eq!(unambiguous_meshwork(&meshworks, "backend").unwrap(), "blog");
         meshworks.insert("shop".to_owned(), vec!["backend".to_owned()]);
-        assert_eq!(obvious_meshwork(&meshworks, "backend").unwrap(), "shop");
-        assert_eq!(obvious_meshwork(&meshworks, "tester"), None);
+        assert_eq!(unambiguous_meshwork(&meshworks, "backend").unwrap(), "shop");
+        assert_eq!(unambiguous_meshwork(&meshworks, "tester"), None);
         meshworks.insert("wiki".to_owned(), vec!["backend".to_owned()]);
-        assert_eq!(obvious_meshwork(&meshworks, "backend"), None);
+        assert_eq!(unambiguous_meshwork(&meshworks, "backend"), None);
     }
 }

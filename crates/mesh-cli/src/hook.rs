@@ -67,10 +67,10 @@ async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let api = Api::new(&login::find(address.or(recorded_address), Some(&slot))?)?;
     let path = format!("/meshworks/{}/agents/{}", slot.mesh, slot.agent);
     let agent = timeout(ANSWER_WITHIN, api.get(&path)).await.context("the gateway did not answer in time")??;
-    Ok(decision_for(&agent))
+    Ok(block_decision_if_unread_messages(&agent))
 }
 
-fn decision_for(agent: &Value) -> Option<Value> {
+fn block_decision_if_unread_messages(agent: &Value) -> Option<Value> {
     let unread = agent["unread"].as_u64().filter(|unread| *unread > 0)?;
     let noun = if unread == 1 { "message" } else { "messages" };
     let reason = format!("You have {unread} unread {noun} from your team. Call meshcode_wait before you stop.");
@@ -83,9 +83,9 @@ mod tests {
 
     #[test]
     fn end_of_turn_is_refused_only_with_unread_messages() {
-        assert_eq!(decision_for(&json!({"unread": 0})), None);
-        assert_eq!(decision_for(&json!({})), None);
-        let decision = decision_for(&json!({"unread": 2})).unwrap();
+        assert_eq!(block_decision_if_unread_messages(&json!({"unread": 0})), None);
+        assert_eq!(block_decision_if_unread_messages(&json!({})), None);
+        let decision = block_decision_if_unread_messages(&json!({"unread": 2})).unwrap();
         assert_eq!(decision["decision"], "block");
         assert!(decision["reason"].as_str().unwrap().contains("2 unread messages"));
     }

@@ -33,14 +33,14 @@ pub(crate) struct RunArgs {
 
 pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program) -> Result<()> {
     let machine = Machine::from_environment()?;
-    let slot = match known_slot(&machine, &args)? {
+    let slot = match find_agent_and_meshwork(&machine, &args)? {
         Some(slot) => slot,
         None => {
             let meshworks = lookup::meshworks(&Api::new(&login::find(address, None)?)?).await?;
             let with_agent = meshworks.into_iter().filter(|(_, agents)| agents.contains(&args.agent));
-            only_slot(&args.agent, with_agent.map(|(name, _)| name).collect())?.with_context(|| {
-                format!("no meshwork has an agent `{0}`; `{1} go {0}` creates it", args.agent, program.command())
-            })?
+            slot_if_meshwork_unambiguous(&args.agent, with_agent.map(|(name, _)| name).collect())?.with_context(
+                || format!("no meshwork has an agent `{0}`; `{1} go {0}` creates it", args.agent, program.command()),
+            )?
         }
     };
     start(&machine, slot, &args, None, address, program).await
@@ -48,7 +48,7 @@ pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program)
 
 /// Returns the slot (meshwork and agent name) that the arguments name. If they name only the agent, looks up its
 /// meshwork in this machine's workspaces and guest keys.
-pub(crate) fn known_slot(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
+pub(crate) fn find_agent_and_meshwork(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
     if let Some(mesh) = &args.mesh {
         return Slot::new(mesh, &args.agent).map(Some);
     }
@@ -61,7 +61,7 @@ pub(crate) fn known_slot(machine: &Machine, args: &RunArgs) -> Result<Option<Slo
     }
     let recorded = Journal::load(machine)?.workspaces.into_iter().filter_map(|record| record.slot().ok());
     let known = recorded.chain(login::guest_slots()).filter(|slot| slot.agent == args.agent);
-    only_slot(&args.agent, known.map(|slot| slot.mesh).collect())
+    slot_if_meshwork_unambiguous(&args.agent, known.map(|slot| slot.mesh).collect())
 }
 
 /// Makes sure that the workspace is set up, and starts the editor in it. On Unix the editor replaces this process.
@@ -86,7 +86,7 @@ pub(crate) async fn start(
     let api = Api::new(&login)?;
     let agent = lookup::agent(&api, &slot, program).await?;
     if !args.take_over {
-        refuse_if_live(&slot, &agent)?;
+        refuse_if_agent_live_elsewhere(&slot, &agent)?;
     }
 
     let last = Workspace::read(&folder)?.and_then(|workspace| workspace.editor);
@@ -96,7 +96,9 @@ pub(crate) async fn start(
     let request = Request { slot, address: login.address, folder, editor, options };
     let consent = if args.target.yes { Consent::All } else { Consent::NewFilesIn(&request.folder) };
     if is_set_up(machine, &journal, &request)? {
-        setup::carry_out(machine, consent, || parts::mark_as_last(machine, &request.folder, editor))?;
+        setup::confirm_and_apply_plan(machine, consent, || {
+            parts::mark_editor_as_last_used(machine, &request.folder, editor)
+        })?;
     } else {
         setup::install(machine, program, &request, consent)?;
     }
@@ -114,7 +116,7 @@ pub(crate) async fn start(
     execute(command).with_context(|| format!("cannot run {}; check its installation", editor.title))
 }
 
-fn only_slot(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
+fn slot_if_meshwork_unambiguous(agent: &str, meshworks: BTreeSet<String>) -> Result<Option<Slot>> {
     if meshworks.len() > 1 {
         bail!("several meshworks have an agent `{agent}` ({}); choose one with --mesh", lookup::list(&meshworks));
     }
@@ -133,7 +135,7 @@ fn find_folder(machine: &Machine, journal: &Journal, slot: &Slot, dir: Option<&P
     machine.workspace_folder(slot, dir.or(recorded))
 }
 
-fn refuse_if_live(slot: &Slot, agent: &Value) -> Result<()> {
+fn refuse_if_agent_live_elsewhere(slot: &Slot, agent: &Value) -> Result<()> {
     let Some(live) = agent.get("live").filter(|live| live.is_object()) else { return Ok(()) };
     // Replace control characters, so that they do not reach the terminal. The name is untrusted, because the other
     // editor chose it.
@@ -196,16 +198,18 @@ mod tests {
     use crate::setup::tests::Home;
 
     #[test]
-    fn live_agent_is_refused_with_its_editor_and_the_remedy() {
+    fn agent_that_is_already_live_is_refused_with_an_error_naming_its_editor_and_take_over() {
         let slot = Slot::new("shop", "backend").unwrap();
-        assert!(refuse_if_live(&slot, &json!({"name": "backend"})).is_ok());
-        let error = refuse_if_live(&slot, &json!({"live": {"client": "cursor"}})).unwrap_err().to_string();
+        assert!(refuse_if_agent_live_elsewhere(&slot, &json!({"name": "backend"})).is_ok());
+        let error =
+            refuse_if_agent_live_elsewhere(&slot, &json!({"live": {"client": "cursor"}})).unwrap_err().to_string();
         assert!(error.contains("in cursor") && error.contains("--take-over"), "{error}");
     }
 
     #[test]
-    fn agent_in_several_meshworks_needs_the_flag() {
-        let error = only_slot("backend", ["a".to_owned(), "b".to_owned()].into()).err().unwrap().to_string();
+    fn agent_name_found_in_several_meshworks_is_refused_without_the_mesh_flag() {
+        let error =
+            slot_if_meshwork_unambiguous("backend", ["a".to_owned(), "b".to_owned()].into()).err().unwrap().to_string();
         assert!(error.contains("(a, b)") && error.contains("--mesh"), "{error}");
     }
 

@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn command_is_the_file_name_with_the_first_arguments() {
+    fn displayed_command_is_the_programs_file_name_followed_by_its_fixed_arguments() {
         let large = Program { path: "/usr/bin/conclave".into(), first_arguments: vec!["mesh".to_owned()] };
         assert_eq!(large.command(), "conclave mesh");
         let small = Program { path: "bin/conclave-mesh.exe".into(), first_arguments: Vec::new() };

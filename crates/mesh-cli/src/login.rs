@@ -87,14 +87,14 @@ pub(crate) fn guest_slots() -> Vec<Slot> {
 /// Returns the agents (`MESH/AGENT`) for which this user accepted an invite. If the user names a gateway address,
 /// returns only the agents at that gateway.
 pub(crate) fn guest_slots_at(address: Option<&str>) -> Result<Vec<Slot>> {
-    let address = named_address(address)?;
+    let address = address_from_flag_or_environment(address)?;
     Ok(Remembered::read().map(|remembered| remembered.guest_slots(address.as_deref())).unwrap_or_default())
 }
 
 /// Returns the gateway's address: from the flag, else from `CONCLAVE_MESH_ADDRESS`, else from the user's saved
 /// settings, else the address of `conclave dev`.
 pub(crate) fn choose_address(flag: Option<&str>, slot: Option<&Slot>) -> Result<String> {
-    match named_address(flag)? {
+    match address_from_flag_or_environment(flag)? {
         Some(address) => Ok(address),
         None => pasted::address(Remembered::read()?.address(slot).unwrap_or(DEFAULT_ADDRESS)),
     }
@@ -120,7 +120,7 @@ pub(crate) async fn log_in(args: LoginArgs, address: Option<&str>) -> Result<()>
         print::line(&describe(&login, &me))?;
         return print::line(&format!("The key comes from {KEY_VARIABLE} and was not stored."));
     }
-    keychain::connect().map_err(|error| without_keychain(&error, &address))?;
+    keychain::connect().map_err(|error| add_remedy_for_missing_keychain(&error, &address))?;
     check_and_store(&Login { key: ask_for_key(&address)?, address }).await
 }
 
@@ -142,7 +142,7 @@ pub(crate) fn log_out(args: LogoutArgs, address: Option<&str>) -> Result<()> {
     }
 }
 
-fn named_address(flag: Option<&str>) -> Result<Option<String>> {
+fn address_from_flag_or_environment(flag: Option<&str>) -> Result<Option<String>> {
     match flag {
         Some(flag) => pasted::address(flag).map(Some),
         None => variable(ADDRESS_VARIABLE).map(|text| pasted::address(&text).context(ADDRESS_VARIABLE)).transpose(),
@@ -156,7 +156,8 @@ fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
     if let Some(key) = key_from_variable()? {
         return Ok(Some(key));
     }
-    let read = |slot| Entry::for_key(address, slot).read().map_err(|error| without_keychain(&error, address));
+    let read =
+        |slot| Entry::for_key(address, slot).read().map_err(|error| add_remedy_for_missing_keychain(&error, address));
     match read(slot)? {
         None if slot.is_some() => read(None),
         key => Ok(key),
@@ -171,7 +172,7 @@ fn variable(name: &str) -> Option<String> {
     std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()).filter(|value| !value.trim().is_empty())
 }
 
-fn without_keychain(error: &anyhow::Error, address: &str) -> anyhow::Error {
+fn add_remedy_for_missing_keychain(error: &anyhow::Error, address: &str) -> anyhow::Error {
     anyhow!(
         "{error:#}\nremedy: without a keychain, set {KEY_VARIABLE} to the key and {ADDRESS_VARIABLE} to the gateway's \
          address (now {address})"
@@ -200,9 +201,9 @@ fn ask_for_key(address: &str) -> Result<String> {
 async fn check_and_store(login: &Login) -> Result<()> {
     let me = Api::new(login)?.get("/me").await?;
     let entry = Entry::for_key(&login.address, guest_slot(&me)?.as_ref());
-    entry
-        .write(&login.key)
-        .map_err(|error| without_keychain(&error.context("the key is valid, but was not stored"), &login.address))?;
+    entry.write(&login.key).map_err(|error| {
+        add_remedy_for_missing_keychain(&error.context("the key is valid, but was not stored"), &login.address)
+    })?;
     remember(login, &me)?;
     if key_from_variable().ok().flatten().is_some_and(|key| key != login.key) {
         print::note(&format!("{KEY_VARIABLE} holds another key, which is used until you unset the variable."));

@@ -120,7 +120,7 @@ pub(crate) async fn run(args: SetupArgs, address: Option<&str>, program: &Progra
 /// hints for the user.
 pub(crate) fn install(machine: &Machine, program: &Program, request: &Request, consent: Consent) -> Result<()> {
     let Request { slot, folder, editor, .. } = request;
-    match carry_out(machine, consent, || parts::install(machine, program, request))? {
+    match confirm_and_apply_plan(machine, consent, || parts::install(machine, program, request))? {
         Outcome::Changed => say(format_args!("{} is set up as {slot} in {}.", editor.title, folder.display())),
         Outcome::Unchanged => {
             say(format_args!(
@@ -141,7 +141,11 @@ pub(crate) enum Outcome {
 
 /// Shows the file changes of a plan as a diff, and writes the files. First asks the user, unless `consent` already
 /// covers the changes.
-pub(crate) fn carry_out(machine: &Machine, consent: Consent, plan: impl Fn() -> Result<Plan>) -> Result<Outcome> {
+pub(crate) fn confirm_and_apply_plan(
+    machine: &Machine,
+    consent: Consent,
+    plan: impl Fn() -> Result<Plan>,
+) -> Result<Outcome> {
     let mut lock = lock_out_other_commands(machine);
     let mut planned = plan()?;
     let diff = planned.diff();
@@ -201,7 +205,7 @@ fn remove(machine: &Machine, slot: &Slot, folder: &Path, target: &Target, consen
         say(format_args!("Nothing to remove: {slot} is not set up in {}.", folder.display()));
         return Ok(());
     };
-    match carry_out(machine, consent, || parts::uninstall(machine, &record.folder, target.editor))? {
+    match confirm_and_apply_plan(machine, consent, || parts::uninstall(machine, &record.folder, target.editor))? {
         Outcome::Changed => say(format_args!("Removed what `setup` wrote for {slot} in {}.", record.folder.display())),
         Outcome::Unchanged => say(format_args!("Nothing to remove for {slot} in {}.", record.folder.display())),
     }

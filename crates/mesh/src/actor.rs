@@ -62,7 +62,7 @@ impl Actor {
     }
 
     /// Returns the agent's `live` record, if that record says that another editor window acts as the agent.
-    pub fn other_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
+    pub fn lease_of_other_window<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
     }
 
@@ -70,7 +70,7 @@ impl Actor {
     /// caller's window as the one that acts as the agent.
     pub fn check(&self, board: &Board) -> Result<()> {
         self.require_membership(board, &mut Transaction::default())?;
-        let other = self.other_lease(board);
+        let other = self.lease_of_other_window(board);
         let is_dismissed = board.dismissed.get(&self.agent).is_some_and(|window| window.value == self.window_id());
         if other.is_none() && !is_dismissed {
             return Ok(());
@@ -114,7 +114,7 @@ impl Actor {
 
     /// Like [`Actor::guard`], but also updates the agent's `activity` record, so that the status board shows the agent
     /// as working.
-    pub fn guard_work(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
+    pub fn guard_and_record_activity(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.guard(board, transaction)?;
         let is_recent = |noted: &Stored<String>| noted.value == self.window_id() && noted.age() < ACTIVITY_INTERVAL;
         if self.window.is_some() && !board.activity.get(&self.agent).is_some_and(is_recent) {
@@ -128,10 +128,10 @@ impl Actor {
 /// The writes also renew the agent's claims on tasks, unless the claims have ended.
 pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &Live, transaction: &mut Transaction) {
     transaction.require(&key::live(agent), revision_of(board.live.get(agent)));
-    transaction.put_for(&key::live(agent), window, shared.window_ttl());
+    transaction.put_with_ttl(&key::live(agent), window, shared.window_ttl());
     if let Some(claims) = board.claims.get(agent) {
         transaction.require(&key::claims(agent), claims.revision);
-        transaction.put_for(&key::claims(agent), &claims.value, shared.options.claim_ttl);
+        transaction.put_with_ttl(&key::claims(agent), &claims.value, shared.options.claim_ttl);
     }
 }
 

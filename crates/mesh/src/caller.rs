@@ -34,7 +34,7 @@ pub(crate) async fn identify(shared: &Shared, key: &str) -> std::result::Result<
 }
 
 /// Returns the last part of a resource name.
-pub(crate) fn last_part(resource: &str) -> String {
+pub(crate) fn last_path_segment(resource: &str) -> String {
     resource.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
@@ -58,7 +58,7 @@ impl Caller {
                 return Err(Error::new(Code::Unauthorized, "this is an invite; redeem it with `conclave mesh join`"));
             }
             _ if is_account => None,
-            CredentialKind::RoomKey => Some(last_part(&caller.source)),
+            CredentialKind::RoomKey => Some(last_path_segment(&caller.source)),
             _ => {
                 let remedy = "the key lacks the scope `mesh`; make one with `conclave token create --scope mesh`";
                 return Err(Error::new(Code::Forbidden, remedy));
@@ -67,9 +67,9 @@ impl Caller {
         Ok(Caller {
             shared,
             key,
-            project: last_part(&caller.project),
+            project: last_path_segment(&caller.project),
             name: caller.participant,
-            only: (!caller.room.is_empty()).then(|| last_part(&caller.room)),
+            only: (!caller.room.is_empty()).then(|| last_path_segment(&caller.room)),
             member,
             expires: caller.expire_time,
             revocations,

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn guest_neither_sees_nor_finds_the_five_tools_for_owners() {
+    fn five_owner_tools_are_hidden_from_guests_in_listing_and_lookup() {
         assert_eq!(list(false).as_array().unwrap().len(), 20);
         assert_eq!(list(true).as_array().unwrap().len(), 15);
         assert!(list(false).as_array().unwrap().iter().all(|tool| tool.get("guest").is_none()));

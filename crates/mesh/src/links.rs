@@ -17,7 +17,7 @@ use crate::room::Stored;
 use crate::transaction::Transaction;
 
 /// Opens the meshwork `name`. Fails unless that meshwork and `own` have each requested a link to the other.
-pub(crate) async fn open_linked(own: &Meshwork, name: &str) -> Result<Meshwork> {
+pub(crate) async fn open_linked_meshwork(own: &Meshwork, name: &str) -> Result<Meshwork> {
     let not_linked = || {
         let name = names::shorten(name, 64);
         Error::new(Code::NotLinked, format!("there is no link to {name:?}; the owners of both call meshcode_link"))
@@ -42,14 +42,14 @@ pub(crate) async fn send(
     transaction: &mut Transaction,
 ) -> Result<()> {
     let own = &actor.meshwork;
-    target.read(|board| board.agent(agent).and_then(|_| board.check_space_for(agent)))?;
+    target.read(|board| board.agent(agent).and_then(|_| board.check_inbox_has_space(agent)))?;
     let outbox = key::outgoing(format!("{}/", target.identity()?.id));
     if own.room.list(&outbox, true, MAX_OUTBOX_MESSAGES).await?.len() >= MAX_OUTBOX_MESSAGES {
         deliver(own.name(), target).await?;
     }
     let source = own.identity()?.id;
     own.read(|board| {
-        board.check_space_for(&message.to[0])?;
+        board.check_inbox_has_space(&message.to[0])?;
         board.store(message, None, transaction);
         // Each meshwork (team of agents) numbers its messages independently. A reply must therefore use the id that the
         // answered message has in the target meshwork.
@@ -61,7 +61,11 @@ pub(crate) async fn send(
             reply_to: answered.and_then(|letter| letter.origin),
             ..message.clone()
         };
-        transaction.put_after_post(&format!("{outbox}{}", random_id()), |offset| Outgoing { source, offset, message });
+        transaction.put_with_offset_from_post(&format!("{outbox}{}", random_id()), |offset| Outgoing {
+            source,
+            offset,
+            message,
+        });
         Ok(())
     })
 }

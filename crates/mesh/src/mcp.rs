@@ -83,13 +83,18 @@ async fn begin(shared: Arc<Shared>, request: Request<Body>) -> Result<Outcome, E
     let parsed = message::parse_json(&web::read_body(body).await?);
     match parsed {
         Ok(Value::Array(batch)) => begin_batch(shared, &request, key, batch).await,
-        Ok(single) => begin_single(shared, &request, key, single).await,
+        Ok(single) => begin_single_message(shared, &request, key, single).await,
         Err(fault) => Ok(Outcome::refused(&fault, &Value::Null)),
     }
 }
 
-async fn begin_single(shared: Arc<Shared>, request: &Parts, key: String, json: Value) -> Result<Outcome, Error> {
-    let id = message::reply_id(&json);
+async fn begin_single_message(
+    shared: Arc<Shared>,
+    request: &Parts,
+    key: String,
+    json: Value,
+) -> Result<Outcome, Error> {
+    let id = message::id_for_error_response(&json);
     let (message, protocol) = match check(request, json) {
         Ok(checked) => checked,
         Err(fault) => return Ok(Outcome::refused(&fault, &id)),
@@ -112,7 +117,9 @@ async fn begin_single(shared: Arc<Shared>, request: &Parts, key: String, json: V
             }
             Outcome::Finished(response)
         }
-        Answer::Running(call) => Outcome::Running { call, may_stream: headers::accepts_events(&request.headers) },
+        Answer::Running(call) => {
+            Outcome::Running { call, may_stream: headers::accepts_server_sent_events(&request.headers) }
+        }
     })
 }
 
@@ -132,13 +139,13 @@ async fn begin_batch(shared: Arc<Shared>, request: &Parts, key: String, batch: V
         return Ok(Outcome::empty(StatusCode::ACCEPTED));
     }
     let call = RunningCall { response: future::join_all(responses).map(Value::Array).boxed(), progress: None };
-    Ok(Outcome::Running { call, may_stream: headers::accepts_events(&request.headers) })
+    Ok(Outcome::Running { call, may_stream: headers::accepts_server_sent_events(&request.headers) })
 }
 
 /// Starts handling one message of a JSON-RPC batch. Returns a future for the response, or `None` if the message gets no
 /// response.
 async fn begin_in_batch(session: &Session, request: &Parts, json: Value) -> Option<BoxFuture<'static, Value>> {
-    let id = message::reply_id(&json);
+    let id = message::id_for_error_response(&json);
     let response = match check(request, json) {
         Err(fault) => fault.response(&id),
         Ok((message, _)) if message.is_initialize() => {
@@ -171,7 +178,7 @@ fn check_batch(request: &Parts, batch: &[Value]) -> Result<(), Fault> {
     if request.headers.contains_key(headers::CALL) {
         return Err(Fault::invalid_request("the header Conclave-Call names one call; send a batch without it"));
     }
-    match version::of_header(&request.headers)? {
+    match version::protocol_from_header(&request.headers)? {
         Protocol::Handshake => Ok(()),
         Protocol::PerRequest => Err(Fault::invalid_request("this version has no batches; send each message alone")),
     }
@@ -194,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_needs_a_bounded_size_an_old_version_and_no_call_id() {
+    fn batch_is_refused_if_empty_too_large_in_the_newest_mcp_version_or_with_a_call_id() {
         let accepts =
             |headers: &[(&str, &str)], size| check_batch(&request("/mcp", headers), &vec![Value::Null; size]).is_ok();
         assert!(accepts(&[], 1));

@@ -31,7 +31,7 @@ impl Meshwork {
     /// every change that was acknowledged before this call.
     pub async fn open(room: Room) -> Result<(Meshwork, Identity)> {
         let opened = async {
-            if !names::is_valid(&room.name) {
+            if !names::is_valid_name(&room.name) {
                 return Err(unknown(&room.name));
             }
             let mirror = room.shared.mirrors.get(&room).await?;

@@ -171,13 +171,13 @@ impl Mirror {
     /// Waits until the board (the gateway's copy of the meshwork's records) has every change that the room acknowledged
     /// before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
-        if self.compare_with_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
+        if self.catch_up_using_change_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
     }
 
     /// Asks the room for the changes that the board (the gateway's in-memory copy) lacks, and waits until the board has
     /// them. Returns false if this cannot confirm that the board is up to date, for instance because the board is still
     /// loading. Unlike RequestProgress, this does not wake other gateways.
-    async fn compare_with_history(&self, room: &Room) -> Result<bool> {
+    async fn catch_up_using_change_history(&self, room: &Room) -> Result<bool> {
         let (parent, after_revision) = (room.path(), self.revision());
         if after_revision == 0 {
             return Ok(false);

@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 use crate::error::{Error, Result};
 
 /// True if the text can name a meshwork or an agent.
-pub(crate) fn is_valid(name: &str) -> bool {
+pub(crate) fn is_valid_name(name: &str) -> bool {
     (1..=63).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
         && !name.starts_with('-')
@@ -15,7 +15,7 @@ pub(crate) fn is_valid(name: &str) -> bool {
 /// Refuses an argument that cannot name a meshwork or an agent.
 pub(crate) fn check(field: &str, name: &str) -> Result<()> {
     let rule = "must be 1 to 63 lower case letters, digits and hyphens, without a hyphen at either end";
-    if is_valid(name) { Ok(()) } else { Err(Error::invalid(field, rule)) }
+    if is_valid_name(name) { Ok(()) } else { Err(Error::invalid(field, rule)) }
 }
 
 /// Returns 32 random hexadecimal digits.
@@ -45,12 +45,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_cannot_leave_their_key_prefix() {
+    fn only_lowercase_dns_labels_are_valid_names() {
         for name in ["a", "a-1", &"a".repeat(63)] {
-            assert!(is_valid(name), "{name}");
+            assert!(is_valid_name(name), "{name}");
         }
         for name in ["", "a/b", "*", "-a", "a-", "A", "a.b", "é", &"a".repeat(64)] {
-            assert!(!is_valid(name), "{name}");
+            assert!(!is_valid_name(name), "{name}");
         }
     }
 

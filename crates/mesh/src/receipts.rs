@@ -66,7 +66,7 @@ impl Receipts {
                 // of the stored receipt instead, which sorts in the same position among other ids.
                 answer.insert(
                     "id".into(),
-                    json!(meshwork.read(|board| board.letter_id(&name)).unwrap_or(stored.revision)),
+                    json!(meshwork.read(|board| board.message_id_by_envelope_name(&name)).unwrap_or(stored.revision)),
                 );
             }
             if *kind != Match::CallId {
@@ -84,7 +84,7 @@ impl Receipts {
         for (_, key) in &self.keys {
             let envelope = transaction.envelope_name.clone().filter(|_| lacks_id);
             let receipt = Receipt { words: self.words.clone(), given, envelope, answer: answer.clone() };
-            transaction.put_for(key, &receipt, RECEIPT_TTL);
+            transaction.put_with_ttl(key, &receipt, RECEIPT_TTL);
         }
     }
 }

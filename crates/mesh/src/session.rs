@@ -107,7 +107,7 @@ impl Session {
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
         let arguments = Arguments::new(arguments);
         let Some(actor) = self.actor else {
-            return run_to_end(async move { tools::call_as_account(&self.caller, tool, &arguments).await }).await;
+            return run_in_own_task(async move { tools::call_as_account(&self.caller, tool, &arguments).await }).await;
         };
         let began = Instant::now();
         let answer = if tool == "wait" {
@@ -117,7 +117,8 @@ impl Session {
             tools::wait(&actor, after, duration, ids.request).await
         } else {
             let actor = actor.clone();
-            run_to_end(async move { tools::call_as_agent(&actor, tool, &arguments, ids.call.as_deref()).await }).await
+            run_in_own_task(async move { tools::call_as_agent(&actor, tool, &arguments, ids.call.as_deref()).await })
+                .await
         };
         let error = answer.as_ref().err().map(|error| error.code);
         actor.meshwork.mirror.calls.add(&actor.agent, tool, error, began.elapsed());
@@ -167,6 +168,8 @@ impl Session {
 
 /// Runs a call in a task of its own. A call holds locks that other agents need, so it must not pause when its client
 /// stops reading the response.
-fn run_to_end(call: impl Future<Output = Result<Answer>> + Send + 'static) -> impl Future<Output = Result<Answer>> {
+fn run_in_own_task(
+    call: impl Future<Output = Result<Answer>> + Send + 'static,
+) -> impl Future<Output = Result<Answer>> {
     tokio::spawn(call).map(|ended| ended.unwrap_or_else(|_| Err(Error::unavailable("the call was interrupted"))))
 }

@@ -11,7 +11,7 @@ const SLOT: Duration = Duration::from_millis(250);
 const MIN_ROUNDED: Duration = Duration::from_secs(5);
 
 /// Rounds a time up to the next boundary between two `SLOT` intervals.
-pub(crate) fn next_slot(time: Instant) -> Instant {
+pub(crate) fn round_up_to_timer_slot(time: Instant) -> Instant {
     static FIRST_SLOT: LazyLock<Instant> = LazyLock::new(Instant::now);
     let into_slot = time.saturating_duration_since(*FIRST_SLOT).as_nanos() % SLOT.as_nanos();
     time + (SLOT - Duration::from_nanos(into_slot as u64))
@@ -20,5 +20,5 @@ pub(crate) fn next_slot(time: Instant) -> Instant {
 /// Waits for at least `duration`, for periodic work whose exact time does not matter.
 pub(crate) fn pause(duration: Duration) -> Sleep {
     let end = Instant::now() + duration;
-    sleep_until(if duration < MIN_ROUNDED { end } else { next_slot(end) })
+    sleep_until(if duration < MIN_ROUNDED { end } else { round_up_to_timer_slot(end) })
 }

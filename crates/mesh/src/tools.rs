@@ -67,7 +67,7 @@ pub(crate) async fn call_as_agent(
         "whoami" => status::whoami(actor).await?,
         "take_over" | "send" | "done" | "add_task" | "claim_task" | "remember" | "forget" | "scratchpad_set"
         | "edit_memory" => Box::pin(write(actor, tool, arguments, call_id)).await?,
-        _ => Box::pin(call_after_guard(actor, tool, arguments)).await?,
+        _ => Box::pin(check_window_then_run_tool(actor, tool, arguments)).await?,
     };
     let unread = actor.meshwork.read(|board| board.unread(&actor.agent));
     if unread > 0 {
@@ -78,9 +78,9 @@ pub(crate) async fn call_as_agent(
 
 /// Runs a tool that only reads, or that may write to another meshwork. First checks, in a separate transaction, that
 /// the calling window may act as the agent.
-async fn call_after_guard(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
+async fn check_window_then_run_tool(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     let turn = actor.seat.turn.lock().await;
-    actor.meshwork.change_board(|board, transaction| actor.guard_work(board, transaction)).await?;
+    actor.meshwork.change_board(|board, transaction| actor.guard_and_record_activity(board, transaction)).await?;
     drop(turn);
     match tool {
         "read" => messages::read(actor, arguments).await,
@@ -104,7 +104,7 @@ async fn write(actor: &Actor, tool: &str, arguments: &Arguments, call_id: Option
     let attempt = || async {
         let mut transaction = Transaction::default();
         if tool != "take_over" {
-            meshwork.read(|board| actor.guard_work(board, &mut transaction))?;
+            meshwork.read(|board| actor.guard_and_record_activity(board, &mut transaction))?;
         }
         if let Some(answer) = receipts.find(actor, &mut transaction).await? {
             return Ok((Transaction::default(), answer));

@@ -21,7 +21,7 @@ pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
-    /// Number of puts that `put_after_post` added. These puts are at the start of `puts`.
+    /// Number of puts that `put_with_offset_from_post` added. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
     /// Name of the message that this transaction stores, if any. The name is the last part of the keys of the message
@@ -46,11 +46,11 @@ impl Transaction {
     }
 
     pub fn put(&mut self, key: &str, value: &impl Serialize) {
-        self.put_for(key, value, None);
+        self.put_with_ttl(key, value, None);
     }
 
     /// Writes a record that expires after `ttl`.
-    pub fn put_for(&mut self, key: &str, value: &impl Serialize, ttl: impl Into<Option<Duration>>) {
+    pub fn put_with_ttl(&mut self, key: &str, value: &impl Serialize, ttl: impl Into<Option<Duration>>) {
         let ttl = ttl.into().and_then(|ttl| ttl.try_into().ok());
         self.put_entry(key, PutEntryRequest { value: to_json(value).into(), ttl, ..Default::default() });
     }
@@ -72,7 +72,7 @@ impl Transaction {
     /// Writes a record that refers to the message which this transaction posts. `record` is called with the number of
     /// revisions from the post to this write. The key must be new: a put over an expired entry takes two revisions,
     /// which would make that number wrong.
-    pub fn put_after_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
+    pub fn put_with_offset_from_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
         self.put(key, &record(self.puts_after_post as u64 + 1));
         self.puts[self.puts_after_post..].rotate_right(1);
         self.puts_after_post += 1;
@@ -131,12 +131,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn offset_is_the_distance_from_the_post_whatever_the_order_of_planning() {
+    fn offset_from_the_posted_message_is_correct_in_whatever_order_the_writes_were_added() {
         let mut transaction = Transaction::default();
         transaction.delete("gone");
         transaction.put("first", &1);
-        transaction.put_after_post("second", |offset| offset);
-        transaction.put_after_post("board/third", |offset| offset);
+        transaction.put_with_offset_from_post("second", |offset| offset);
+        transaction.put_with_offset_from_post("board/third", |offset| offset);
         transaction.post("kind", Vec::new());
         let (request, changes_board) = transaction.into_request(String::new());
         assert!(matches!(request.writes[0].kind, Some(Write::PostMessage(_))));

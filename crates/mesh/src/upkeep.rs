@@ -53,7 +53,7 @@ impl CallLog {
 
 /// Never returns.
 pub(crate) async fn run(room: &Room, mirror: &Arc<Mirror>) {
-    tokio::join!(renew_leases(room, mirror), fetch_from_links(room, mirror), log_calls(room, mirror));
+    tokio::join!(renew_leases(room, mirror), poll_linked_meshworks_for_messages(room, mirror), log_calls(room, mirror));
 }
 
 /// Renews the lease of each editor that has a `wait` call blocked at this gateway, so that the editor keeps acting as
@@ -81,7 +81,7 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
     }
 }
 
-async fn fetch_from_links(room: &Room, mirror: &Arc<Mirror>) {
+async fn poll_linked_meshworks_for_messages(room: &Room, mirror: &Arc<Mirror>) {
     loop {
         mirror.wait_until(|board| !board.links.is_empty()).await;
         for source in mirror.read(|board| board.links.keys().cloned().collect::<Vec<_>>()) {

@@ -102,12 +102,12 @@ pub(crate) fn check_origin(request: &Parts) -> Result<(), Error> {
     let Some(origin) = request.headers.get(ORIGIN) else { return Ok(()) };
     let origin = Uri::try_from(origin.as_bytes()).ok();
     match (origin, own_authority(request)) {
-        (Some(origin), Some(own)) if has_authority(&origin, &own) => Ok(()),
+        (Some(origin), Some(own)) if origin_matches_host_and_port(&origin, &own) => Ok(()),
         _ => Err(Error::new(Code::Forbidden, "the header Origin names another host; web pages may not call this one")),
     }
 }
 
-fn has_authority(origin: &Uri, own: &Authority) -> bool {
+fn origin_matches_host_and_port(origin: &Uri, own: &Authority) -> bool {
     let default_port = match origin.scheme_str() {
         Some("http") => 80,
         Some("https") => 443,
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn base_url_follows_the_proxy_and_ignores_an_unsafe_host() {
+    fn base_url_uses_the_forwarded_scheme_and_ignores_an_unsafe_host_header() {
         assert_eq!(base_url(&request(&[("host", "a.example:1")]), false), "http://a.example:1");
         assert_eq!(base_url(&request(&[("host", "a.example")]), true), "https://a.example");
         assert_eq!(base_url(&request(&[("host", "a"), ("x-forwarded-proto", "https, http")]), false), "https://a");

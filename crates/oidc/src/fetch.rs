@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn discovered_keys_url_must_be_protected_as_well_as_the_issuer() {
+    fn discovered_keys_url_must_be_at_least_as_secure_as_the_issuer_url() {
         let keys_url = |issuer: &str, jwks_uri: &str| {
             Discovery { issuer: issuer.into(), jwks_uri: jwks_uri.into() }.keys_url(issuer)
         };

@@ -47,7 +47,7 @@ impl KeyCache {
         token: &UnverifiedToken<'_>,
     ) -> Result<(), ApiError> {
         let source = KeySource { issuer: provider.issuer.clone(), jwks_uri: provider.jwks_uri.clone() };
-        match self.find_or_start(source).check_signature(token).await {
+        match self.get_or_start_fetching_keys(source).check_signature(token).await {
             Some(SignatureCheck::Valid) => Ok(()),
             Some(SignatureCheck::Invalid | SignatureCheck::UnknownKey) => Err(ApiError::token_invalid()),
             None => {
@@ -59,7 +59,7 @@ impl KeyCache {
         }
     }
 
-    fn find_or_start(&self, source: KeySource) -> Arc<ProviderKeys> {
+    fn get_or_start_fetching_keys(&self, source: KeySource) -> Arc<ProviderKeys> {
         let mut providers = self.providers.lock();
         if let Some(keys) = providers.get(&source).filter(|keys| !keys.task.is_finished()) {
             keys.state.send_if_modified(|state| {
@@ -194,7 +194,7 @@ mod tests {
         let source = |number: usize| KeySource { issuer: number.to_string(), jwks_uri: String::new() };
         let cache = KeyCache::default();
         for number in (0..MAX_PROVIDERS).chain([0, MAX_PROVIDERS]) {
-            cache.find_or_start(source(number));
+            cache.get_or_start_fetching_keys(source(number));
             tokio::time::advance(Duration::from_micros(1)).await;
         }
         let providers = cache.providers.lock();

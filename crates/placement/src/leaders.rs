@@ -64,7 +64,10 @@ pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTra
     let mut planner = Planner::new(input);
     let mut transfers = Vec::new();
     while transfers.len() < limit
-        && let Some(choice) = planner.off_leaving_node().or_else(|| planner.for_load()).or_else(|| planner.for_count())
+        && let Some(choice) = planner
+            .transfer_from_leaving_node()
+            .or_else(|| planner.choose_transfer_to_balance_load())
+            .or_else(|| planner.transfer_to_balance_counts())
     {
         planner.apply(choice);
         transfers.push(LeaderTransfer { shard: choice.shard, to: planner.nodes[choice.to].uuid });
@@ -128,7 +131,7 @@ impl Planner {
     /// Chooses a leadership transfer for the busiest shard whose leader is on a leaving node. If that shard has any
     /// load, the new leader is the candidate with the least load. Otherwise it is the candidate that leads the fewest
     /// shards.
-    fn off_leaving_node(&self) -> Option<Choice> {
+    fn transfer_from_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
             from.is_leaving.then_some((Reverse(load), receiver))
@@ -136,7 +139,7 @@ impl Planner {
     }
 
     /// Chooses the transfer that lowers the sum of the nodes' squared loads the most.
-    fn for_load(&self) -> Option<Choice> {
+    fn choose_transfer_to_balance_load(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let margin = from.load.checked_sub(to.load + load)?;
             let is_clear = margin > MIN_LOAD_MARGIN.max(from.load * LOAD_MARGIN_PERCENT / 100);
@@ -147,7 +150,7 @@ impl Planner {
 
     /// Chooses a leadership transfer between the two nodes that differ most in how many shards they lead. Prefers idle
     /// shards.
-    fn for_count(&self) -> Option<Choice> {
+    fn transfer_to_balance_counts(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let gap = from.count.checked_sub(to.count).filter(|gap| *gap > self.count_tolerance)?;
             (load == 0 || to.load + load < from.load).then_some((load > 0, Reverse(gap), load))

@@ -88,7 +88,7 @@ fn vacate_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> O
 fn correct_replica_count(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
     match layout.holders(shard).len() {
         count if count < replication => Some(Step { from: None, to: Some(best_target(layout, shard)?) }),
-        count if count > replication => Some(Step { from: Some(best_source(layout, shard)?), to: None }),
+        count if count > replication => Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: None }),
         _ => None,
     }
 }
@@ -97,11 +97,13 @@ fn correct_replica_count(layout: &Layout, shard: ShardId, replication: usize) ->
 fn spread_over_zones(layout: &Layout, shard: ShardId) -> Option<Step> {
     let in_same_zone = |node: usize| layout.replicas_in_zone(shard, layout.nodes[node].zone);
     let most = layout.holders_in_state(shard, NodeState::Up).map(in_same_zone).max().filter(|most| *most > 1)?;
-    let is_better = |zone: usize| layout.replicas_in_zone(shard, zone) + 1 < most && layout.has_free_node(shard, zone);
+    let is_better = |zone: usize| {
+        layout.replicas_in_zone(shard, zone) + 1 < most && layout.zone_has_node_without_shard(shard, zone)
+    };
     if !(0..layout.zone_count()).any(is_better) {
         return None;
     }
-    Some(Step { from: Some(best_source(layout, shard)?), to: Some(best_target(layout, shard)?) })
+    Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: Some(best_target(layout, shard)?) })
 }
 
 /// False while only some nodes have a zone, as during a rolling upgrade that introduces zones. Leaving nodes do not
@@ -116,24 +118,24 @@ fn best_target(layout: &Layout, shard: ShardId) -> Option<usize> {
     let free = layout.up_nodes().filter(|node| !layout.holders(shard).contains(node));
     let rank = |node: usize| {
         let node = &layout.nodes[node];
-        (layout.replicas_in_zone(shard, node.zone), node.fullness_with(node.replicas + 1))
+        (layout.replicas_in_zone(shard, node.zone), node.fullness_with_replica_count(node.replicas + 1))
     };
-    all_lowest(free, rank).min_by_key(|node| layout.nodes[*node].ring_distance(shard))
+    nodes_with_lowest_rank(free, rank).min_by_key(|node| layout.nodes[*node].ring_distance(shard))
 }
 
 /// Chooses the node whose replica of the shard moves away. Prefers the zone with the most replicas of the shard, then
 /// the fullest node, then the node farthest from the shard on the hash ring.
-fn best_source(layout: &Layout, shard: ShardId) -> Option<usize> {
+fn node_to_lose_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
     let rank = |node: usize| {
         let node = &layout.nodes[node];
         Reverse((layout.replicas_in_zone(shard, node.zone), node.fullness()))
     };
     let holders = layout.holders_in_state(shard, NodeState::Up);
-    all_lowest(holders, rank).max_by_key(|node| layout.nodes[*node].ring_distance(shard))
+    nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].ring_distance(shard))
 }
 
 /// Returns the nodes that share the lowest rank.
-fn all_lowest<R: Ord + Copy>(
+fn nodes_with_lowest_rank<R: Ord + Copy>(
     nodes: impl Iterator<Item = usize>,
     rank: impl Fn(usize) -> R,
 ) -> impl Iterator<Item = usize> {

@@ -9,7 +9,7 @@ mod again;
 
 use crate::wire::{Fields, Malformed};
 
-pub use again::{resubscribe, with_after_revision, with_credit, without_sequence};
+pub use again::{resubscribe, with_added_credit, with_after_revision, without_sequence};
 
 /// Name of the gRPC header in which a gateway sends its id for a client's server stream. The gateway sends the same id
 /// when it reopens the stream, so that hosts can recognise the stream.
@@ -232,7 +232,7 @@ mod tests {
         let mut frame = v1::ClientFrame { subscription: 3, body, ..Default::default() }.encode_to_vec();
         let mut lengths = Vec::new();
         for _ in 0..2 {
-            frame = with_credit(&frame, &v1::Credit { events: 7 }.encode_to_vec()).expect("a subscription");
+            frame = with_added_credit(&frame, &v1::Credit { events: 7 }.encode_to_vec()).expect("a subscription");
             lengths.push(frame.len());
         }
         assert_eq!(lengths[0], lengths[1], "what was said before is gone");

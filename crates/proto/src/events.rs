@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn encoded_events_are_the_bytes_of_each_event() {
+    fn batch_yields_the_protobuf_encoding_of_each_event() {
         let events = [event(1), event(300)];
         let batch = EventBatch::of(&events);
         assert_eq!(batch.encoded_events().collect::<Vec<_>>(), events.each_ref().map(Message::encode_to_vec));

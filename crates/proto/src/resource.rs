@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn subscription_names_the_whole_state_and_never_a_key() {
+    fn state_subscription_resource_with_a_key_is_refused() {
         assert_eq!("rooms/a/state".parse(), Ok(SubscribedResource::State("a".parse().expect("a room"))));
         for form in ["rooms/a/state/", "rooms/a/state/b"] {
             assert!(matches!(form.parse::<SubscribedResource>(), Err(ResourceError::Form { .. })), "{form}");

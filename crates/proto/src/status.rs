@@ -213,7 +213,7 @@ mod tests {
             [pair("after_revision", "9"), pair("field", "after_revision"), pair("revision", "7")]
         );
         assert_eq!(told(ApiError::document_too_large(10, 11)), [pair("actual", "11"), pair("limit", "10")]);
-        assert_eq!(told(ApiError::subscription_limit()), [pair("limit", "1000")]);
+        assert_eq!(told(ApiError::subscription_limit_reached()), [pair("limit", "1000")]);
         assert_eq!(told(ApiError::participant_limit()), [pair("limit", "1000")]);
         assert_eq!(told(ApiError::participant_not_found("ada")), [pair("participant", "ada")]);
         assert_eq!(told(ApiError::participant_name_held("ada")), [pair("participant", "ada")]);

@@ -189,7 +189,7 @@ impl Replica {
         let part = ReceivedSnapshotPart { sequence: part.sequence, pairs: part.pairs, checksum: part.checksum, end };
         let idle_limit = self.node.options.snapshot_part_timeout;
         if part.sequence == 0 {
-            self.wait_for_room_for_snapshot(transfer, idle_limit).await;
+            self.wait_for_free_snapshot_slot(transfer, idle_limit).await;
         }
         self.wait_while_store_is_overloaded(idle_limit).await?;
         // Check for a shutdown only now, after the waits above. A replica that is shut down cannot finish a transfer,
@@ -223,9 +223,9 @@ impl Replica {
     /// Delays the first part of a new snapshot transfer, for a limited time, while this node is busy receiving other
     /// snapshots. The new transfer can then begin as soon as another one ends. Otherwise its sender would have to keep
     /// resending the first part.
-    async fn wait_for_room_for_snapshot(&self, transfer: Transfer, idle_limit: Duration) {
+    async fn wait_for_free_snapshot_slot(&self, transfer: Transfer, idle_limit: Duration) {
         let deadline = Instant::now() + MAX_SNAPSHOT_TURN_WAIT.min(idle_limit / 4);
-        let is_busy = || self.node.incoming.lock().is_full_for(transfer, Instant::now(), idle_limit);
+        let is_busy = || self.node.incoming.lock().lacks_capacity_for_transfer(transfer, Instant::now(), idle_limit);
         while is_busy() && Instant::now() < deadline {
             sleep(SNAPSHOT_TURN_POLL_INTERVAL).await;
         }

@@ -82,7 +82,7 @@ impl Apply for Advance {
             handle(state, deadline, due, &mut budget, &mut revisions)?;
         }
         let next = state.timers_due_now(1)?.first().map(|(deadline, _)| *deadline);
-        state.set_earliest_timer_bound(next.unwrap_or(state.clock().plus_ms(1)));
+        state.set_timer_deadline_lower_bound(next.unwrap_or(state.clock().plus_ms(1)));
         Ok(Outcome::Advanced { more: next.is_some() })
     }
 }

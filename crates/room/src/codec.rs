@@ -101,7 +101,7 @@ impl Writer {
     }
 
     /// Writes the output of `content` with a length prefix. Returns the byte range of the content.
-    pub fn with_length(
+    pub fn write_with_length_prefix(
         &mut self,
         content: impl FnOnce(&mut Writer) -> Result<(), TableError>,
     ) -> Result<Range<usize>, TableError> {
@@ -328,12 +328,12 @@ mod tests {
 
     /// Only the stored outcome of a commit is long enough to need a length prefix of several bytes.
     #[test]
-    fn length_prefix_grows_for_content_as_long_as_the_outcome_of_a_commit() {
+    fn length_prefix_grows_to_several_bytes_for_long_content() {
         for length in [0, 127, 128, 16_383, 16_384] {
             let content: Vec<u8> = (0..=u8::MAX).cycle().take(length).collect();
             let (mut writer, mut expected) = (Writer::default(), Writer::default());
             writer.u8(9);
-            let range = writer.with_length(|writer| {
+            let range = writer.write_with_length_prefix(|writer| {
                 writer.rest(&content);
                 Ok(())
             });

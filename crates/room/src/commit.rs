@@ -82,14 +82,16 @@ impl Apply for Commit {
         let Commit { room, conditions, writes, .. } = self;
         let before = state.active_room(room)?.ok_or(Refusal::RoomNotFound)?.revision;
         for (index, condition) in (0..).zip(&conditions) {
-            condition.check(state, room).map_err(|error| error.in_part(CommitPart::Condition(index)))?;
+            condition
+                .check(state, room)
+                .map_err(|error| error.attribute_to_commit_part(CommitPart::Condition(index)))?;
         }
         // All sends share one budget, so that a commit drops no more items from full queues than a single send does.
         let mut drops = Budget::new(MAX_DROPS);
         let mut results = Vec::with_capacity(writes.len());
         for (index, write) in (0..).zip(writes) {
             let result = apply_write(state, room, write, &mut drops);
-            results.push(result.map_err(|error| error.in_part(CommitPart::Write(index)))?);
+            results.push(result.map_err(|error| error.attribute_to_commit_part(CommitPart::Write(index)))?);
         }
         let span = CommitSpan { first: before.next(), last: state.revision(room)? };
         if span.last > span.first {

@@ -210,11 +210,11 @@ impl Keys {
         key
     }
 
-    pub fn room_header(&self, room: RoomUid) -> Vec<u8> {
+    pub fn room_header_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::Header, 0)
     }
 
-    pub fn room_labels(&self, room: RoomUid) -> Vec<u8> {
+    pub fn room_labels_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::Labels, 0)
     }
 

@@ -143,7 +143,7 @@ impl Queue {
     }
 
     /// Loads a queue by name. If the queue is missing and `create` is true, prepares a new queue.
-    pub fn find_queue_or_create_if(
+    pub fn find_or_optionally_create(
         state: &mut State<'_>,
         room: RoomUid,
         name: &QueueName,

@@ -57,7 +57,7 @@ fn named<T: Record>(
     if let Some(record) = load(reads, key)? {
         return Ok(Some(record));
     }
-    match load::<RoomHeader>(reads, &keys.room_header(room))? {
+    match load::<RoomHeader>(reads, &keys.room_header_key(room))? {
         Some(header) if header.state == RoomState::Active => Err(damaged(T::NAME, "missing for a name")),
         _ => Ok(None),
     }

@@ -87,17 +87,17 @@ pub(crate) fn after<'a, R: TableReads + ?Sized>(
 
 impl RoomKeyCounts {
     fn load(state: &State<'_>, room: RoomUid) -> Result<RoomKeyCounts, TableError> {
-        Ok(load(&state.overlay, &state.keys.room_key_counts(room))?.unwrap_or_default())
+        Ok(load(&state.overlay, &state.keys.room_key_counts_record_key(room))?.unwrap_or_default())
     }
 
     fn store(self, state: &mut State<'_>, room: RoomUid) {
-        state.overlay.put(state.keys.room_key_counts(room), self.encode());
+        state.overlay.put(state.keys.room_key_counts_record_key(room), self.encode());
     }
 
     /// Deletes the records of a stored key, and stops counting the key.
     fn delete_key(&mut self, state: &mut State<'_>, room: RoomUid, number: RoomKeyNumber) {
         state.overlay.delete(state.keys.room_key(room, number));
-        state.overlay.delete(state.keys.room_key_scopes(room, number));
+        state.overlay.delete(state.keys.room_key_scopes_storage_key(room, number));
         self.stored = self.stored.saturating_sub(1);
     }
 }

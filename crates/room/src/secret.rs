@@ -37,14 +37,14 @@ struct SecretCount(u32);
 
 /// Returns the description of a secret that is about to be changed, or `None` if the secret is absent. Refuses the
 /// change if the room is deleted, or if the secret's version is not `if_version`. An absent secret has version 0.
-fn find_for_change(
+fn load_secret_and_check_version(
     state: &mut State<'_>,
     room: RoomUid,
     name: &EntryKey,
     if_version: Option<Revision>,
 ) -> Result<Option<SecretDescription>, ApplyError> {
     state.active_room(room)?.ok_or(Refusal::RoomNotFound)?;
-    let found: Option<SecretDescription> = load(&state.overlay, &state.keys.secret_description(room, name))?;
+    let found: Option<SecretDescription> = load(&state.overlay, &state.keys.secret_description_key(room, name))?;
     let version = found.as_ref().map_or(Revision(0), |secret| secret.version);
     if if_version.is_some_and(|expected| expected != version) {
         return Err(Refusal::SecretDiffers { version }.into());
@@ -54,11 +54,11 @@ fn find_for_change(
 
 impl SecretCount {
     fn load(state: &State<'_>, room: RoomUid) -> Result<SecretCount, TableError> {
-        Ok(load(&state.overlay, &state.keys.secret_count(room))?.unwrap_or_default())
+        Ok(load(&state.overlay, &state.keys.secret_count_key(room))?.unwrap_or_default())
     }
 
     fn store(self, state: &mut State<'_>, room: RoomUid) {
-        state.overlay.put(state.keys.secret_count(room), self.encode());
+        state.overlay.put(state.keys.secret_count_key(room), self.encode());
     }
 }
 

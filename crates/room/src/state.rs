@@ -164,12 +164,14 @@ impl<'a> State<'a> {
                 records.sessions.set((room, session), Some(record));
             }
         }
-        records.rooms.clean(|room, header| write(overlay, keys.room_header(*room), header));
-        records.queue_numbers.clean(|(room, name), number| write(overlay, keys.queue_directory(*room, name), number));
+        records.rooms.clean(|room, header| write(overlay, keys.room_header_key(*room), header));
+        records
+            .queue_numbers
+            .clean(|(room, name), number| write(overlay, keys.queue_directory_key(*room, name), number));
         records.queues.clean(|(room, queue), header| write(overlay, keys.queue_header(*room, *queue), header));
         records
             .document_numbers
-            .clean(|(room, path), number| write(overlay, keys.document_directory(*room, path), number));
+            .clean(|(room, path), number| write(overlay, keys.document_directory_key(*room, path), number));
         records.documents.clean(|(room, number), header| write(overlay, keys.document_header(*room, *number), header));
         records.clocks.clean(|(room, number, client), clock| {
             write(overlay, keys.document_clock(*room, *number, *client), clock);
@@ -260,7 +262,7 @@ impl<'a> State<'a> {
     }
 
     /// Records that no timer has a deadline before `due_from`.
-    pub fn set_earliest_timer_bound(&mut self, due_from: Timestamp) {
+    pub fn set_timer_deadline_lower_bound(&mut self, due_from: Timestamp) {
         self.shard.due_from = due_from;
     }
 }
@@ -329,7 +331,7 @@ mod tests {
         };
         state.set_document(room, document, Some(header));
         state.set_document_clock(room, document, YjsClient(1), 1);
-        state.set_document_changes(room, PathChangeSummary::default());
+        state.set_path_change_summary(room, PathChangeSummary::default());
         state.set_message_log(room, MessageLogSummary::default());
         state.emit_change(room, revision, ChangeKind::MessagePosted { message: "m".into() });
         state.queue_changed(room, QueueNumber(1));

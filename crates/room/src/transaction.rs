@@ -47,7 +47,7 @@ pub(crate) enum ApplyError {
 
 impl ApplyError {
     /// Attributes a refusal to one condition or write of a commit.
-    pub fn in_part(self, part: CommitPart) -> ApplyError {
+    pub fn attribute_to_commit_part(self, part: CommitPart) -> ApplyError {
         match self {
             ApplyError::Refused(refusal) => ApplyError::PartRefused(part, refusal),
             other => other,

@@ -50,11 +50,11 @@ impl Disk {
     /// Makes the disk full. A few more write batches still succeed, to simulate the space that the write-ahead log has
     /// preallocated.
     pub fn fill(&self) {
-        self.faults.set_free_space_in_batches(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
+        self.faults.limit_remaining_batches(self.dice.lock().roll(BATCHES_ON_A_FULL_DISK));
     }
 
     pub fn free(&self) {
-        self.faults.set_free_space_in_batches(usize::MAX);
+        self.faults.limit_remaining_batches(usize::MAX);
     }
 
     /// True once a write by the current process has failed because the disk is full.

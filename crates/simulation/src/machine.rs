@@ -223,12 +223,12 @@ impl Machine {
     }
 
     /// Returns the status of the running host's replica of `group`.
-    pub fn replica_of(&self, group: GroupId) -> Option<GroupStatus> {
+    pub fn replica_status(&self, group: GroupId) -> Option<GroupStatus> {
         self.with_host(Host::groups)?.iter().find(|open| open.id() == group).map(Group::status)
     }
 
     /// Returns the uuid under which `table` lists this machine's host.
-    pub fn node_in(&self, table: &ClusterTable) -> Option<NodeUuid> {
+    pub fn node_uuid_in_table(&self, table: &ClusterTable) -> Option<NodeUuid> {
         let address = wire::address(&self.name);
         table.nodes.values().find(|node| node.address == address).map(|node| node.node)
     }

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_plans_kill_founders_only_with_a_short_replace_after() {
+    fn growth_plans_kill_founders_only_if_dead_hosts_are_replaced_soon() {
         for seed in 0..20 {
             let plan = Plan::for_growth(seed, Duration::from_secs(60));
             let replaces_soon = plan.balance.replace_after.is_some_and(|after| after < HEAL);

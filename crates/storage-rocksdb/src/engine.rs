@@ -235,7 +235,7 @@ impl Engine for RocksEngine {
             self.failed.store(true, Ordering::SeqCst);
             return Err(self.failed(&error));
         }
-        self.wal.unlock_tail_and_write_large_buffer(tail)?;
+        self.wal.unlock_and_write_if_large(tail)?;
         self.count(&batch, bytes);
         Ok(())
     }

@@ -201,7 +201,7 @@ impl Wal {
 
     /// Releases the lock from `lock_tail`. If the buffered records exceed `MAX_WAITING_BYTES`, also writes them to the
     /// file.
-    pub fn unlock_tail_and_write_large_buffer(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
+    pub fn unlock_and_write_if_large(&self, tail: MutexGuard<'_, Tail>) -> Result<(), EngineError> {
         self.segment_bytes.store(tail.position - HEADER_BLOCK + tail.waiting.len() as u64, Ordering::Relaxed);
         let is_much = tail.waiting.len() > MAX_WAITING_BYTES;
         drop(tail);

@@ -61,7 +61,7 @@ mod tests {
     use crate::{Engine, MemoryEngine, WriteBatch};
 
     #[test]
-    fn scrub_reads_every_pair_exactly_once() {
+    fn scrub_reads_every_key_value_pair_exactly_once() {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
         for family in Family::ALL {

@@ -31,7 +31,7 @@ impl Default for DiskFaults {
 
 impl DiskFaults {
     /// Leaves disk space for `batches` more batches; `usize::MAX` means unlimited.
-    pub fn set_free_space_in_batches(&self, batches: usize) {
+    pub fn limit_remaining_batches(&self, batches: usize) {
         self.batches.store(batches, Ordering::Relaxed);
     }
 

@@ -19,10 +19,10 @@ fn after_a_disk_full_error_writes_fail_until_restart() {
         engine.write(batch).is_ok()
     };
     assert!(write(b"before"));
-    faults.set_free_space_in_batches(1);
+    faults.limit_remaining_batches(1);
     assert!(write(b"last") && !faults.has_failed_a_write());
     assert!(!write(b"refused") && faults.has_failed_a_write());
-    faults.set_free_space_in_batches(usize::MAX);
+    faults.limit_remaining_batches(usize::MAX);
     assert!(!write(b"late"));
     faults.simulate_restart();
     assert!(write(b"next"));

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 use crate::credentials::{Credentials, PROVIDER};
-use crate::explain::tls_error_in;
+use crate::explain::underlying_tls_error;
 use crate::names::VerifiedCertificate;
 use crate::reload::Reloading;
 use crate::{Port, READ_BUFFER_BYTES, plain_text};
@@ -142,7 +142,7 @@ impl Acceptor {
                 Some(Accepted::tls(stream, caller))
             }
             Err((error, mut connection)) => {
-                self.log_refusal(from, &tls_error_in(&error)?.to_string());
+                self.log_refusal(from, &underlying_tls_error(&error)?.to_string());
                 // Discard the client's remaining data before closing. Closing a socket with unread data resets the
                 // connection, and the client could then miss the TLS alert that explains the refusal.
                 let _ = connection.shutdown().await;

@@ -27,8 +27,8 @@ impl Authority {
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(not_created)?;
-        Ok(Authority { issuer: CertifiedIssuer::self_signed(params, key).map_err(not_created)? })
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(creation_error)?;
+        Ok(Authority { issuer: CertifiedIssuer::self_signed(params, key).map_err(creation_error)? })
     }
 
     pub fn certificate_pem(&self) -> String {
@@ -37,26 +37,26 @@ impl Authority {
 
     /// Issues a certificate that is valid for `names`, which are DNS names or IP addresses.
     pub fn issue(&self, names: &[&str]) -> Result<Issued, TlsError> {
-        self.sign(params_for(names)?)
+        self.sign(certificate_params(names)?)
     }
 
     /// Like [`Authority::issue`], but the certificate expired in the year 2000.
     pub fn issue_expired(&self, names: &[&str]) -> Result<Issued, TlsError> {
-        let mut params = params_for(names)?;
+        let mut params = certificate_params(names)?;
         params.not_after = date_time_ymd(2000, 1, 1);
         self.sign(params)
     }
 
     fn sign(&self, params: CertificateParams) -> Result<Issued, TlsError> {
-        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(not_created)?;
-        let certificate = params.signed_by(&key, &self.issuer).map_err(not_created)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(creation_error)?;
+        let certificate = params.signed_by(&key, &self.issuer).map_err(creation_error)?;
         Ok(Issued { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
     }
 }
 
-fn params_for(names: &[&str]) -> Result<CertificateParams, TlsError> {
+fn certificate_params(names: &[&str]) -> Result<CertificateParams, TlsError> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-    let mut params = CertificateParams::new(names).map_err(not_created)?;
+    let mut params = CertificateParams::new(names).map_err(creation_error)?;
     // OpenSSL treats a certificate as self-signed if its subject equals its issuer. The CA may have the same common
     // name, so add an organizational unit to make the subject differ.
     params.distinguished_name.push(DnType::CommonName, "Conclave");
@@ -68,7 +68,7 @@ fn params_for(names: &[&str]) -> Result<CertificateParams, TlsError> {
     Ok(params)
 }
 
-fn not_created(error: rcgen::Error) -> TlsError {
+fn creation_error(error: rcgen::Error) -> TlsError {
     TlsError::Create(error.to_string())
 }
 

@@ -82,11 +82,11 @@ impl Files {
     pub fn read(&self) -> Result<Contents, TlsError> {
         let mut contents = Contents::default();
         if let Some((cert, key)) = &self.cert_and_key {
-            contents.cert = read(cert).map_err(in_file(FileKind::Certificate, cert))?;
-            contents.key = read(key).map_err(in_file(FileKind::Key, key))?;
+            contents.cert = read(cert).map_err(error_mapper_for_file(FileKind::Certificate, cert))?;
+            contents.key = read(key).map_err(error_mapper_for_file(FileKind::Key, key))?;
         }
         if let Trust::File(ca) = &self.trust {
-            contents.ca = read(ca).map_err(in_file(FileKind::Ca, ca))?;
+            contents.ca = read(ca).map_err(error_mapper_for_file(FileKind::Ca, ca))?;
         }
         Ok(contents)
     }
@@ -98,20 +98,20 @@ impl Files {
             Trust::None => Arc::new(RootCertStore::empty()),
             Trust::System if SYSTEM_ROOTS.is_empty() => return Err(TlsError::NoSystemRoots),
             Trust::System => SYSTEM_ROOTS.clone(),
-            Trust::File(ca) => Arc::new(parse_roots(&contents.ca).map_err(in_file(FileKind::Ca, ca))?),
+            Trust::File(ca) => Arc::new(parse_roots(&contents.ca).map_err(error_mapper_for_file(FileKind::Ca, ca))?),
         };
         Ok(Credentials { roots, identity })
     }
 
     fn parse_identity(&self, contents: &Contents, cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
-        let chain = parse_certificates(&contents.cert).map_err(in_file(FileKind::Certificate, cert))?;
-        self.requirements.check(&chain[0]).map_err(in_file(FileKind::Certificate, cert))?;
-        let private_key = parse_key(&contents.key).map_err(in_file(FileKind::Key, key))?;
+        let chain = parse_certificates(&contents.cert).map_err(error_mapper_for_file(FileKind::Certificate, cert))?;
+        self.requirements.check(&chain[0]).map_err(error_mapper_for_file(FileKind::Certificate, cert))?;
+        let private_key = parse_key(&contents.key).map_err(error_mapper_for_file(FileKind::Key, key))?;
         let identity = CertifiedKey::from_der(chain, private_key, &PROVIDER).map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => FileProblem::KeyMismatch { certificate: cert.to_owned() },
             _ => FileProblem::UnsupportedKey,
         });
-        identity.map(Arc::new).map_err(in_file(FileKind::Key, key))
+        identity.map(Arc::new).map_err(error_mapper_for_file(FileKind::Key, key))
     }
 }
 
@@ -186,6 +186,6 @@ fn malformed(error: impl ToString) -> FileProblem {
     FileProblem::MalformedCertificate(error.to_string())
 }
 
-fn in_file(kind: FileKind, path: &Path) -> impl FnOnce(FileProblem) -> TlsError {
+fn error_mapper_for_file(kind: FileKind, path: &Path) -> impl FnOnce(FileProblem) -> TlsError {
     move |problem| TlsError::File { kind, path: path.to_owned(), problem }
 }

@@ -22,7 +22,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::credentials::PROVIDER;
-use crate::explain::{explain_failed_handshake, tls_error_in};
+use crate::explain::{explain_failed_handshake, underlying_tls_error};
 use crate::names::split_address;
 use crate::reload::Reloading;
 use crate::{Port, READ_BUFFER_BYTES};
@@ -59,7 +59,7 @@ impl Dialer {
         connection.set_nodelay(true)?;
         self.handshake(name, connection).await.map_err(|error| {
             let explained = explain_failed_handshake(&error, self.port);
-            if self.port == Port::Node && tls_error_in(&error).is_some() && self.warnings.allows_warning() {
+            if self.port == Port::Node && underlying_tls_error(&error).is_some() && self.warnings.allows_warning() {
                 tracing::warn!(address, error = %explained, "cannot connect to a host");
             }
             explained

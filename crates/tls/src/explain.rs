@@ -15,7 +15,7 @@ pub fn is_tls_failure(message: &str) -> bool {
 }
 
 /// Returns the TLS error that caused `error`, or `None` if the connection itself failed.
-pub(crate) fn tls_error_in(error: &io::Error) -> Option<&Error> {
+pub(crate) fn underlying_tls_error(error: &io::Error) -> Option<&Error> {
     error.get_ref()?.downcast_ref()
 }
 
@@ -24,7 +24,7 @@ pub(crate) fn explain_failed_handshake(error: &io::Error, port: Port) -> io::Err
         Port::Client => ("--tls", "use an address that starts with http://"),
         Port::Node => ("--node-tls", "give --node-tls-mode accept until every host has a certificate"),
     };
-    let explanation = match tls_error_in(error) {
+    let explanation = match underlying_tls_error(error) {
         Some(Error::InvalidCertificate(problem)) => explain_server_certificate(problem, flags),
         Some(Error::AlertReceived(alert)) => explain_alert(*alert, flags),
         Some(Error::InvalidMessage(_)) => format!("the server does not use TLS on this port: {use_plain_text}"),

@@ -29,7 +29,7 @@ pub use authority::{Authority, Issued};
 pub use client::ClientTls;
 pub use error::{FileKind, FileProblem, TlsError};
 pub use explain::is_tls_failure;
-pub use node::{NodeFiles, NodeTls, NodeTlsMode, UnknownMode};
+pub use node::{NodeFiles, NodeTls, NodeTlsMode, UnknownTlsModeError};
 pub use plain_text::TLS_REQUIRED;
 pub use server::ServerTls;
 

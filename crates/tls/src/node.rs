@@ -33,17 +33,17 @@ pub enum NodeTlsMode {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("must be accept, prefer or require")]
-pub struct UnknownMode;
+pub struct UnknownTlsModeError;
 
 impl FromStr for NodeTlsMode {
-    type Err = UnknownMode;
+    type Err = UnknownTlsModeError;
 
-    fn from_str(text: &str) -> Result<NodeTlsMode, UnknownMode> {
+    fn from_str(text: &str) -> Result<NodeTlsMode, UnknownTlsModeError> {
         match text {
             "accept" => Ok(NodeTlsMode::Accept),
             "prefer" => Ok(NodeTlsMode::Prefer),
             "require" => Ok(NodeTlsMode::Require),
-            _ => Err(UnknownMode),
+            _ => Err(UnknownTlsModeError),
         }
     }
 }

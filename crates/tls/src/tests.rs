@@ -122,7 +122,7 @@ async fn plain_text_on_a_tls_port_and_tls_on_a_plain_port_name_the_cause() {
 }
 
 #[tokio::test]
-async fn silent_clients_do_not_delay_another_client() {
+async fn stalled_tls_handshakes_do_not_delay_another_client() {
     let ca = TestCa::new("ours");
     let address = serve_clients(&ca.issue(LOOPBACK), None).await;
     let _silent = TcpStream::connect(&address).await.unwrap();
@@ -132,7 +132,7 @@ async fn silent_clients_do_not_delay_another_client() {
 }
 
 #[tokio::test]
-async fn nodes_in_adjacent_modes_reach_each_other() {
+async fn nodes_reach_each_other_if_their_tls_modes_are_at_most_one_step_apart() {
     let ca = TestCa::new("ours");
     let mut nodes = vec![(Network::System, serve(Incoming::from).await)];
     let files = ca.issue(LOOPBACK);
@@ -152,7 +152,7 @@ async fn nodes_in_adjacent_modes_reach_each_other() {
 }
 
 #[tokio::test]
-async fn accepted_connection_tells_the_names_in_the_callers_certificate() {
+async fn accepted_connection_exposes_the_names_in_the_callers_certificate() {
     let ca = TestCa::new("ours");
     let listener = TcpListener::bind((LOOPBACK, 0)).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();

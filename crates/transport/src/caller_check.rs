@@ -56,7 +56,7 @@ impl CallerCheck {
 
     /// Checks the certificate of a caller that claims to be `node`. If the cluster table does not list the node,
     /// returns the check for running later instead.
-    pub async fn at_hello(
+    pub async fn check_caller_in_handshake(
         self: &Arc<Self>,
         node: NodeUuid,
         caller: Caller,
@@ -121,9 +121,9 @@ mod tests {
         }
     }
 
-    struct CertificateOfA;
+    struct CertificateValidForNodeA;
 
-    impl CallerCertificate for CertificateOfA {
+    impl CallerCertificate for CertificateValidForNodeA {
         fn is_valid_for(&self, address: &str) -> bool {
             address == "a:1"
         }
@@ -143,7 +143,10 @@ mod tests {
         ];
         for (listed, reported, expected) in rows {
             let check = CallerCheck::new(Arc::new(Directory { listed, reported }));
-            let result = match check.at_hello(NODE, Caller::Certified(Arc::new(CertificateOfA))).await {
+            let result = match check
+                .check_caller_in_handshake(NODE, Caller::Certified(Arc::new(CertificateValidForNodeA)))
+                .await
+            {
                 Ok(Some(pending)) => {
                     assert_eq!(listed, None, "only the check of an unlisted caller is postponed");
                     pending.run().await
@@ -157,6 +160,6 @@ mod tests {
     #[tokio::test]
     async fn plain_text_caller_is_not_checked() {
         let check = CallerCheck::new(Arc::new(Directory { listed: Some("b:1"), reported: None }));
-        assert!(matches!(check.at_hello(NODE, Caller::Anonymous).await, Ok(None)));
+        assert!(matches!(check.check_caller_in_handshake(NODE, Caller::Anonymous).await, Ok(None)));
     }
 }

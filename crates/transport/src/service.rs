@@ -100,7 +100,7 @@ impl PeerMux {
             tracing::warn!(%refusal, "refused a peer");
         })?;
         let pending_check = match &self.caller_check {
-            Some(check) => check.at_hello(peer, caller).await?,
+            Some(check) => check.check_caller_in_handshake(peer, caller).await?,
             None => None,
         };
         if let (Some(clock), None) = (first.clock, &pending_check) {

@@ -293,7 +293,7 @@ async fn calls_fail_after_the_transport_is_shut_down() {
 }
 
 #[tokio::test]
-async fn watched_node_is_gone_once_its_connection_closes_and_its_address_refuses() {
+async fn node_is_reported_gone_once_its_connection_closes_and_reconnecting_is_refused() {
     let (ann, bob) = pair().await;
     let gone = ann.transport.wait_until_gone(bob.at(Some(BOB)));
     // `wait_until_gone` opens a connection to Bob without any call. Bob's clock reading arrives in the handshake, so a
@@ -325,7 +325,7 @@ async fn watched_node_is_not_gone_after_a_lost_connection_if_it_accepts_a_new_on
 }
 
 #[tokio::test]
-async fn watched_node_that_was_never_connected_is_not_gone() {
+async fn node_that_was_never_connected_is_not_reported_as_gone() {
     let (ann, bob) = pair().await;
     let target = bob.at(Some(BOB));
     bob.stop().await;

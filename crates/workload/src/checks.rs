@@ -93,7 +93,7 @@ pub const INVARIANTS: [(&str, Check); 29] = [
         commits::run(history, room, commits::replies::check_revision_ranges)
     }),
     ("a repeated commit returns the same revisions", |history, room| {
-        commits::run(history, room, commits::replies::check_repeats)
+        commits::run(history, room, commits::replies::check_retries_get_same_reply)
     }),
     ("readers see all or nothing of a commit", |history, room| commits::run(history, room, commits::readers::check)),
     ("watchers get each commit once, in one batch", |history, room| {

@@ -18,8 +18,8 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 pub use commit::{
-    Commit, CommitEnding, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, Listing,
-    WatchMethod, WatchedBatch, WorkerDelivery, result_key,
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, FinalCommitRoomState,
+    Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
 };
 pub use queue::{
     Consumption, DeadLetter, DeadLetterReason, Failure, ItemOptions, QueueRules, Received, StreamDelivery, numbered,
@@ -362,7 +362,7 @@ impl Call {
     }
 
     /// Returns true if the call writes or reads the room's key-value state.
-    pub fn is_on_state(&self) -> bool {
+    pub fn accesses_key_value_state(&self) -> bool {
         matches!(self, Call::WriteEntry(_) | Call::GetEntry { .. } | Call::ListEntries { .. })
     }
 

@@ -120,7 +120,7 @@ impl Workload {
         create(first, RARE_ROOM).await?;
         commits::create_room_and_queue(first).await?;
         for room in &workload.load.rooms {
-            queues::create_options_queue(first, &format!("rooms/{room}")).await?;
+            queues::create_queue_with_few_attempts(first, &format!("rooms/{room}")).await?;
         }
         let stopped = workload.stop.subscribe();
         for room in 0..workload.load.rooms.len() {
@@ -218,7 +218,7 @@ impl Workload {
         self.actors.spawn(consumer::consume(consuming));
         self.actors.spawn(consumer::consume(idling));
         self.actors.spawn(rich_sender::send(actor(self)));
-        self.actors.spawn(consumer::consume_options_queue(actor(self)));
+        self.actors.spawn(consumer::consume_items_with_options(actor(self)));
         self.actors.spawn(stream_consumer::consume(actor(self)));
         self.actors.spawn(editor::edit(editing));
         self.actors.spawn(editor::edit(typing));
@@ -233,8 +233,8 @@ impl Workload {
     /// Starts the actors that use the key-value state of one room.
     fn start_state_actors(&mut self, room: usize, stopped: &watch::Receiver<bool>) {
         let actor = |workload: &Workload| workload.actor(room, stopped);
-        self.actors.spawn(state::use_by_calls(actor(self)));
-        self.actors.spawn(state::use_in_session(actor(self)));
+        self.actors.spawn(state::use_state_by_unary_calls(actor(self)));
+        self.actors.spawn(state::access_state_through_sessions(actor(self)));
         self.actors.spawn(state::renew_lock_at_expiry(actor(self)));
         self.actors.spawn(state::watchers::watch_by_stream(actor(self)));
         self.actors.spawn(state::watchers::watch_in_session(actor(self)));

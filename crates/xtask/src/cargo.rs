@@ -5,7 +5,7 @@
 //! because they compile no C++:
 //!
 //! - The simulation has its own settings ([`Cargo::simulation`]).
-//! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison`]).
+//! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison_benchmark`]).
 //! - `package-mesh` selects one package, and may build for another platform ([`crate::pack_mesh`]).
 
 use std::ffi::OsString;
@@ -93,8 +93,8 @@ impl Cargo {
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")?;
         let target = target_directory()?;
         checkout::claim(&root, &target)?;
-        let tools = tools_beside(&target);
-        let quick_build = QuickBuild::if_wanted(&tools)?;
+        let tools = tools_folder_beside_target(&target);
+        let quick_build = QuickBuild::from_environment_if_enabled(&tools)?;
         let cargo = Cargo { root, target, compilers: compilers::variables(&tools)?, quick_build };
         checkout::claim(&cargo.root, &cargo.simulation_target_directory())?;
         Ok(cargo)
@@ -118,12 +118,12 @@ impl Cargo {
     /// Returns a `cargo <subcommand>` command for the workspace, without the package variables inherited from the
     /// parent cargo.
     pub fn command(&self, subcommand: &str) -> Command {
-        self.command_with_quick_build_of(Some("release"), subcommand)
+        self.command_for_profile(Some("release"), subcommand)
     }
 
     /// Builds a `cargo <subcommand>` command. If quick builds are switched on, applies their settings to the cargo
     /// profile `profile`.
-    fn command_with_quick_build_of(&self, profile: Option<&str>, subcommand: &str) -> Command {
+    fn command_for_profile(&self, profile: Option<&str>, subcommand: &str) -> Command {
         let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
         for (name, _) in std::env::vars_os() {
             let name = name.to_string_lossy();
@@ -158,7 +158,7 @@ impl Cargo {
 
     /// Returns a `cargo <subcommand>` command for the simulation, with its own flags, profile and target directory.
     pub fn simulation(&self, subcommand: &str) -> Command {
-        let mut command = self.command_with_quick_build_of(Some("simulation"), subcommand);
+        let mut command = self.command_for_profile(Some("simulation"), subcommand);
         command.args(["--profile", "simulation", "-p", SIMULATION, "--features", "inject", "--locked"]);
         command.env("RUSTFLAGS", SIMULATION_FLAGS).env("CARGO_TARGET_DIR", self.simulation_target_directory());
         command
@@ -203,7 +203,7 @@ impl Cargo {
     }
 
     /// Runs a build command that [`Cargo::command`] returned, and returns the path of the binary `name`.
-    pub fn built_binary(&self, build: Command, name: &str) -> Result<PathBuf> {
+    pub fn build_and_locate_binary(&self, build: Command, name: &str) -> Result<PathBuf> {
         let artifacts = Cargo::artifacts(build, name)?;
         self.remember()?;
         artifacts.binary(name).map(Path::to_owned).with_context(|| format!("the build made no binary `{name}`"))
@@ -215,7 +215,7 @@ impl Cargo {
     /// The build reuses this workspace's compiled third-party crates. Cargo runs from this workspace's folder, so that
     /// the other checkout's cargo configuration does not change how RocksDB is built.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
-        let mut command = self.command_with_quick_build_of(None, "build");
+        let mut command = self.command_for_profile(None, "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
@@ -228,7 +228,7 @@ impl Cargo {
     }
 
     /// Builds the benchmark that compares Conclave with other systems, and returns the path of its binary.
-    pub fn build_comparison(&self) -> Result<PathBuf> {
+    pub fn build_comparison_benchmark(&self) -> Result<PathBuf> {
         let mut command = self.command("build");
         command.args(["--release", "--locked", "-p", COMPARISON]);
         let found =
@@ -272,7 +272,7 @@ impl Cargo {
 
     /// Returns the folder for tools that are built from other projects' sources.
     pub fn tools(&self) -> PathBuf {
-        tools_beside(&self.target)
+        tools_folder_beside_target(&self.target)
     }
 
     /// Returns the output folder for release archives and packages.
@@ -291,7 +291,7 @@ impl Cargo {
     }
 }
 
-fn tools_beside(target: &Path) -> PathBuf {
+fn tools_folder_beside_target(target: &Path) -> PathBuf {
     target.with_file_name("tools")
 }
 

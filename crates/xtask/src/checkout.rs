@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn identical_file_gets_the_mtime_from_the_checkout_that_built_it() {
+    fn file_identical_to_one_built_in_another_checkout_gets_that_files_mtime() {
         let folders = Folders::new("same");
         let (ours, theirs) = (folders.write("ours", "same"), folders.write("theirs", "same"));
         let long_ago = backdate_file(&ours);

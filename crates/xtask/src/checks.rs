@@ -116,7 +116,7 @@ mod tests {
     use crate::sizes::files_under;
 
     #[test]
-    fn golden_filters_select_a_test_in_every_file_that_rewrites_a_golden_file() {
+    fn xtask_fix_runs_a_test_of_every_source_file_that_rewrites_a_golden_file() {
         let crates = Path::new(&std::env::var("CARGO_MANIFEST_DIR").unwrap()).join("..");
         let filters: Vec<&str> = GOLDEN.into_iter().skip_while(|argument| *argument != "--").skip(1).collect();
         let mut checked = 0;

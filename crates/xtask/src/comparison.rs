@@ -68,7 +68,7 @@ pub fn run(cargo: &Cargo, peer: Peer, arguments: &[String]) -> Result<ExitCode> 
         Peer::Etcd => Some((ETCD_VARIABLE, etcd_server()?)),
     };
     let product = cargo.build_conclave_binary()?;
-    let mut command = Command::new(cargo.build_comparison()?);
+    let mut command = Command::new(cargo.build_comparison_benchmark()?);
     command.args(arguments).env("CONCLAVE_BIN", product).envs([ONE_WORKER]).envs(brought).current_dir(cargo.root());
     replace_process(command)
 }

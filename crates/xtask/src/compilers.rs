@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn every_source_is_compiled_exactly_once_and_only_the_first_of_a_group_has_code() {
+    fn grouped_build_compiles_each_source_once_into_the_first_object_file_of_its_group() {
         let folder = std::env::temp_dir().join(format!("conclave xtask groups {}", std::process::id()));
         fs::create_dir_all(folder.join("rocksdb/db")).unwrap();
         let mut listed: Vec<String> = (0..26).map(|number| format!("db/{number}.cc")).collect();

@@ -67,7 +67,7 @@ pub fn run(arguments: &[String]) -> Result<ExitCode> {
         }
     }
     drop(cluster);
-    print_times(&times);
+    print_step_times_and_results(&times);
     result
 }
 
@@ -75,7 +75,7 @@ fn workspace() -> Result<PathBuf> {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().context("cannot find the workspace")
 }
 
-fn print_times(times: &[(&str, Duration, bool)]) {
+fn print_step_times_and_results(times: &[(&str, Duration, bool)]) {
     println!("\n{:<16} {:>7}  result", "step", "seconds");
     for (name, time, passed) in times {
         println!("{name:<16} {:>7}  {}", time.as_secs(), if *passed { "passed" } else { "FAILED" });

@@ -47,7 +47,7 @@ const CROSS_COMPILERS: [CrossCompiler; 3] = [
 /// Builds and packs the binary, and prints the paths of the archive and the checksum.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let host = host_target()?;
-    let target = named_target(arguments)?.unwrap_or(&host);
+    let target = parse_target_argument(arguments)?.unwrap_or(&host);
     let compiler = cross_compiler(&host, target)?;
     ensure_tools(target, compiler)?;
 
@@ -63,7 +63,7 @@ pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
         build.env(format!("CC_{name}"), format!("{prefix}gcc"));
         build.env(format!("CARGO_TARGET_{}_LINKER", name.to_uppercase()), format!("{prefix}gcc"));
     }
-    pack(cargo, &cargo.built_binary(build, BINARY)?, target)?;
+    pack(cargo, &cargo.build_and_locate_binary(build, BINARY)?, target)?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -92,7 +92,7 @@ pub fn pack(cargo: &Cargo, binary: &Path, target: &str) -> Result<()> {
     fs::remove_dir_all(&work).with_context(|| format!("cannot remove {}", work.display()))
 }
 
-fn named_target(arguments: &[String]) -> Result<Option<&str>> {
+fn parse_target_argument(arguments: &[String]) -> Result<Option<&str>> {
     match arguments {
         [] => Ok(None),
         [flag, target] if flag == "--target" => Ok(Some(target)),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn target_that_cannot_be_built_is_refused_with_an_alternative() {
+    fn error_for_a_target_that_cannot_be_built_suggests_an_alternative() {
         for (target, alternative) in [
             ("aarch64-apple-darwin", "on a Mac, run"),
             ("x86_64-pc-windows-msvc", "use --target x86_64-pc-windows-gnu"),

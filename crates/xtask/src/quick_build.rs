@@ -47,7 +47,7 @@ pub struct QuickBuild {
 impl QuickBuild {
     /// Sets up a build with little optimisation, which compiles faster. Returns `None` unless `CONCLAVE_QUICK_BUILD` is
     /// set.
-    pub fn if_wanted(tools: &Path) -> Result<Option<QuickBuild>> {
+    pub fn from_environment_if_enabled(tools: &Path) -> Result<Option<QuickBuild>> {
         if std::env::var_os(VARIABLE).is_none() {
             return Ok(None);
         }
@@ -72,17 +72,17 @@ mod tests {
     use super::*;
 
     /// Returns the arguments that the wrapper passes to the compiler.
-    fn passed_on(arguments: &[&str]) -> String {
+    fn forwarded_compiler_arguments(arguments: &[&str]) -> String {
         let output = Command::new("bash").args(["-c", WRAPPER, "wrapper", "echo"]).args(arguments).output().unwrap();
         String::from_utf8(output.stdout).unwrap().trim_end().to_owned()
     }
 
     #[test]
     fn wrapper_lowers_the_optimisation_of_test_executables_only() {
-        assert_eq!(passed_on(&["lib.rs", "-Copt-level=1"]), "lib.rs -Copt-level=1");
-        assert_eq!(passed_on(&["a --test b.rs"]), "a --test b.rs");
+        assert_eq!(forwarded_compiler_arguments(&["lib.rs", "-Copt-level=1"]), "lib.rs -Copt-level=1");
+        assert_eq!(forwarded_compiler_arguments(&["a --test b.rs"]), "a --test b.rs");
         assert_eq!(
-            passed_on(&["lib.rs", "--test", "-Copt-level=1"]),
+            forwarded_compiler_arguments(&["lib.rs", "--test", "-Copt-level=1"]),
             "-C debug-assertions=off lib.rs --test -Copt-level=1 -C opt-level=0"
         );
     }

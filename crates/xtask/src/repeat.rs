@@ -80,7 +80,7 @@ fn run_once(command: &Command, output: &Path) -> Result<Run> {
         if let Some(result) = Tally::from_result_line(line) {
             tally += result;
         }
-        skipped += u64::from(Tally::is_skipped_line(line));
+        skipped += u64::from(Tally::reports_skipped_test(line));
     })?;
     written.with_context(|| format!("cannot write {}", output.display()))?;
     tally.skip(skipped);

@@ -35,7 +35,7 @@ impl Tally {
     }
 
     /// True if the line has the form `skipped: <test>: <reason>`.
-    pub fn is_skipped_line(line: &str) -> bool {
+    pub fn reports_skipped_test(line: &str) -> bool {
         line.strip_prefix("skipped: ").is_some_and(|rest| rest.contains(": "))
     }
 
@@ -102,8 +102,8 @@ mod tests {
 
     #[test]
     fn skipped_tests_do_not_count_as_passed() {
-        assert!(Tally::is_skipped_line("skipped: power_cuts: no right to make namespaces"));
-        assert!(!Tally::is_skipped_line("test skipped: it ... ok") && !Tally::is_skipped_line("skipped:"));
+        assert!(Tally::reports_skipped_test("skipped: power_cuts: no right to make namespaces"));
+        assert!(!Tally::reports_skipped_test("test skipped: it ... ok") && !Tally::reports_skipped_test("skipped:"));
         let mut tally = Tally { passed: 5, failed: 0, skipped: 0 };
         tally.skip(2);
         assert_eq!(tally.to_string(), "3 passed, 0 failed, 2 skipped");

@@ -52,7 +52,7 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
     cargo.ensure_disk_space()?;
     let mut run = Run { cargo, filters, steps: Steps::new("", deadline) };
     run.layering()?;
-    run.third_party_rules()?;
+    run.check_cargo_deny_rules()?;
     // Build the fault-injection binary first and the normal binary last, because both builds write to the same path.
     let faults = run.build(Build::Faults)?;
     let product = if faults.is_some() { run.build(Build::Product)? } else { None };
@@ -92,7 +92,7 @@ impl Run<'_> {
     }
 
     /// Checks the rules of `deny.toml`, counted as one test. The test is skipped if cargo-deny cannot be installed.
-    fn third_party_rules(&mut self) -> Result<()> {
+    fn check_cargo_deny_rules(&mut self) -> Result<()> {
         if !self.filters.is_empty() {
             return Ok(());
         }

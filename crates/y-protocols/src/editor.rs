@@ -207,7 +207,7 @@ impl Editor {
             Message::Awareness(update) => match self.shown.take(update, &self.heard) {
                 Ok(true) => {
                     self.show(out);
-                    self.report_reduced_awareness(out);
+                    self.notify_editor_of_truncated_awareness(out);
                 }
                 Ok(false) => {}
                 Err(error) => out.to_editor.extend(self.options.dialect.refused(&format!("awareness: {error}"))),
@@ -436,7 +436,7 @@ impl Editor {
     }
 
     /// Notifies the editor that its awareness state was reduced to fit the size limit.
-    fn report_reduced_awareness(&mut self, out: &mut Outputs) {
+    fn notify_editor_of_truncated_awareness(&mut self, out: &mut Outputs) {
         if let Some(reduced) = self.shown.take_shrunken_state_update() {
             let reason = format!("awareness over {MAX_AWARENESS_BYTES} bytes is shown without its largest values");
             out.to_editor.extend(self.options.dialect.refused(&reason));

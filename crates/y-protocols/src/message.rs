@@ -200,7 +200,7 @@ impl Dialect {
 
     /// Encodes the Hocuspocus message that tells the editor whether one of its updates (or its sync step 2) was stored
     /// or rejected.
-    pub fn sync_status(&self, durable: bool) -> Option<Vec<u8>> {
+    pub fn encode_sync_status(&self, durable: bool) -> Option<Vec<u8>> {
         let mut bytes = self.begin_hocuspocus_message(kind::SYNC_STATUS)?;
         // Hocuspocus reads the status as a lib0 signed varint. The values 0 and 1 each encode as that single byte.
         bytes.push(u8::from(durable));
@@ -290,9 +290,9 @@ mod tests {
         assert_eq!(named.denied("no"), [1, b'd', 2, 1, 2, b'n', b'o']);
         assert_eq!((plain.refused("no"), named.refused("no")), (Some(plain.denied("no")), None));
         assert_eq!(named.authenticated(true).unwrap(), [&[1, b'd', 2, 2, 8], "readonly".as_bytes()].concat());
-        assert_eq!(named.sync_status(true).unwrap(), [1, b'd', 8, 1]);
+        assert_eq!(named.encode_sync_status(true).unwrap(), [1, b'd', 8, 1]);
         assert_eq!(named.close("x").unwrap(), [1, b'd', 7, 1, b'x']);
-        assert_eq!((plain.sync_status(true), plain.authenticated(false), plain.close("")), (None, None, None));
+        assert_eq!((plain.encode_sync_status(true), plain.authenticated(false), plain.close("")), (None, None, None));
     }
 
     proptest! {

@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::{CLUSTER_TOKEN, Cluster, free_address};
 use crate::process::{Launch, Process};
-use crate::status::whole_on_answering_hosts;
+use crate::status::check_replication_on_answering_hosts;
 
 impl Cluster {
     /// Starts one more host with `--join`, waits until the cluster lists the host, and returns the host's index.
@@ -112,7 +112,7 @@ impl Cluster {
         eventually("a cluster with nothing left to move", || async {
             let moves = self.moves().await?;
             ensure!(moves.is_empty(), "these moves are left: {}", Value::from(moves));
-            whole_on_answering_hosts(self).await
+            check_replication_on_answering_hosts(self).await
         })
         .await
     }

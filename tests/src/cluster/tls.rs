@@ -39,20 +39,20 @@ impl Cluster {
         environment.push(("CONCLAVE_GATEWAY_PAGE".to_owned(), "true".to_owned()));
         let gateway = NodeConfig { address: free_address()?, environment, ..NodeConfig::default() };
         let mut cluster = Cluster::start_with_node_configs(folder, hosts, gateway, shards)?;
-        cluster.call_hosts_with_tls(&certificates)?;
-        cluster.call_gateway_with_tls(&certificates.ca)?;
+        cluster.enable_tls_for_host_calls(&certificates)?;
+        cluster.use_tls_to_gateway(&certificates.ca)?;
         Ok((cluster, certificates))
     }
 
     /// Makes the test's operator commands, status requests and additional gateways use mutual TLS from now on.
-    pub fn call_hosts_with_tls(&mut self, certificates: &ClusterCertificates) -> Result<()> {
+    pub fn enable_tls_for_host_calls(&mut self, certificates: &ClusterCertificates) -> Result<()> {
         self.caller_tls.operator_environment = certificates.node_environment(&certificates.caller);
         self.caller_tls.to_hosts = certificates.ca.network(Some(&certificates.caller))?;
         Ok(())
     }
 
     /// Makes the clients that [`Cluster::connect`] creates from now on use TLS.
-    pub fn call_gateway_with_tls(&mut self, ca: &TestCa) -> Result<()> {
+    pub fn use_tls_to_gateway(&mut self, ca: &TestCa) -> Result<()> {
         self.caller_tls.to_gateway = Some(ca.network(None)?);
         Ok(())
     }

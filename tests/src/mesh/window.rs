@@ -50,12 +50,12 @@ impl Window {
 
     /// Creates a simulated editor window that has a unique name and acts as `agent`.
     pub fn of_agent(address: &str, key: &str, mesh: &str, agent: &str) -> Window {
-        Window::new(address, key).with_slot(mesh, agent)
+        Window::new(address, key).acting_as_agent(mesh, agent)
     }
 
     /// Returns a copy of this window (a test client) that calls as `agent` of the meshwork `mesh`. The copy has the
     /// same name and shares the connections.
-    pub fn with_slot(&self, mesh: &str, agent: &str) -> Window {
+    pub fn acting_as_agent(&self, mesh: &str, agent: &str) -> Window {
         Window { query: vec![format!("mesh={mesh}"), format!("agent={agent}")], ..self.clone() }
     }
 
@@ -65,7 +65,7 @@ impl Window {
     }
 
     /// Returns a copy that sends the query parameter `hold`, the longest time for which a call may wait.
-    pub fn with_hold(&self, seconds: u32) -> Window {
+    pub fn with_longest_wait(&self, seconds: u32) -> Window {
         let mut window = self.clone();
         window.query.push(format!("hold={seconds}"));
         window

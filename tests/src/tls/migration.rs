@@ -27,14 +27,14 @@ pub async fn move_to_tls_under_load(cluster: &mut Cluster) -> Result<()> {
     let mut plain_writers = Ledger::open_with_room_prefix(client, "plain", ROOMS).await?;
     plain_writers.flow(READY_WITHIN).await?;
 
-    move_nodes(cluster, &certificates, &mut plain_writers).await?;
+    migrate_nodes_to_mutual_tls(cluster, &certificates, &mut plain_writers).await?;
 
     for (key, value) in certificates.gateway_environment() {
         cluster.set_gateway_environment(&key, Some(&value));
     }
     cluster.set_gateway_environment(ACCEPT_PLAIN, Some("true"));
     restart_gateway(cluster, &mut plain_writers).await.context("with --tls-accept-plain")?;
-    cluster.call_gateway_with_tls(&certificates.ca)?;
+    cluster.use_tls_to_gateway(&certificates.ca)?;
     let client = cluster.client_with_room("writer", "before").await?;
     let mut tls_writers = Ledger::open_with_room_prefix(client, "tls", ROOMS).await?;
     tls_writers.flow(READY_WITHIN).await?;
@@ -59,7 +59,11 @@ pub async fn restart_hosts_one_by_one(cluster: &mut Cluster) -> Result<()> {
 }
 
 /// Switches the hosts and the gateway to each mode of mutual TLS in turn: `accept`, `prefer` and `require`.
-async fn move_nodes(cluster: &mut Cluster, certificates: &ClusterCertificates, writers: &mut Ledger) -> Result<()> {
+async fn migrate_nodes_to_mutual_tls(
+    cluster: &mut Cluster,
+    certificates: &ClusterCertificates,
+    writers: &mut Ledger,
+) -> Result<()> {
     for (host, certificate) in certificates.hosts.iter().enumerate() {
         for (key, value) in certificates.node_environment(certificate) {
             cluster.set_host_environment(host, &key, Some(&value));
@@ -77,7 +81,7 @@ async fn move_nodes(cluster: &mut Cluster, certificates: &ClusterCertificates, w
         restart_gateway(cluster, writers).await.with_context(|| format!("the gateway in mode {mode}"))?;
         // Every host serves TLS after the first step of the migration, so the test's operator commands can use TLS from
         // then on.
-        cluster.call_hosts_with_tls(certificates)?;
+        cluster.enable_tls_for_host_calls(certificates)?;
     }
     Ok(())
 }

@@ -27,7 +27,7 @@ async fn api_keys_rotate_sign_tokens_and_stay_within_their_project() -> Result<(
         request_sent_after_the_revocation_of_its_key_is_refused(&fixture).await.context("late request")?;
         project_key_cannot_manage_operator_keys(&fixture).await.context("operator keys")?;
         key_cannot_reach_another_project(&fixture).await.context("another project")?;
-        token_signed_by_the_user_has_its_grants(&fixture).await.context("ck_ key")?;
+        check_user_signed_token_grants(&fixture).await.context("ck_ key")?;
         meshagent_key_signs_tokens_without_expiry(&fixture).await.context("ma- key")?;
         fixture.finish()
     })
@@ -134,7 +134,7 @@ async fn key_cannot_reach_another_project(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn token_signed_by_the_user_has_its_grants(fixture: &Fixture) -> Result<()> {
+async fn check_user_signed_token_grants(fixture: &Fixture) -> Result<()> {
     let signer = Signer::from_key(&fixture.key)?;
     let grants = json!([
         {"name": "room", "scope": "same-name"},

@@ -59,7 +59,7 @@ fn case<R: Call>(request: R, reason: ErrorReason, field: impl Into<Option<&'stat
 }
 
 /// Returns one request of each method that has the field `parent`. All other fields are valid.
-fn with_parent(parent: &str, reason: ErrorReason, field: Option<&'static str>) -> Vec<Case> {
+fn requests_with_parent_field(parent: &str, reason: ErrorReason, field: Option<&'static str>) -> Vec<Case> {
     vec![
         case(request!(CreateApiKeyRequest { parent: parent }), reason, field),
         case(request!(ListApiKeysRequest { parent: parent }), reason, field),
@@ -81,7 +81,7 @@ fn names(provider: &IdentityProvider) -> Vec<Case> {
     let too_long = format!("projects/{}", "a".repeat(300));
     for name in ["", "acme", "rooms/acme", "projects/", "projects/A B", "projects/acme/more", &too_long] {
         cases.push(case(request!(CreateProjectRequest { name: name }), NameInvalid, "name"));
-        cases.extend(with_parent(name, NameInvalid, Some("parent")));
+        cases.extend(requests_with_parent_field(name, NameInvalid, Some("parent")));
     }
     for name in ["", PROJECT, "projects/acme/apiKeys/", "projects/acme/keys/a", "projects/A B/apiKeys/a"] {
         cases.push(case(request!(RotateApiKeyRequest { name: name }), NameInvalid, "name"));
@@ -98,7 +98,7 @@ fn names(provider: &IdentityProvider) -> Vec<Case> {
 fn missing(provider: &IdentityProvider) -> Vec<Case> {
     let provider_name = "projects/missing/identityProviders/office";
     let key = &format!("{PROJECT}/apiKeys/00000000-0000-4000-8000-000000000000");
-    let mut cases = with_parent("projects/missing", ProjectNotFound, None);
+    let mut cases = requests_with_parent_field("projects/missing", ProjectNotFound, None);
     cases.extend([
         case(put_provider(provider_name, provider), ProjectNotFound, None),
         case(request!(DeleteIdentityProviderRequest { name: provider_name }), ProjectNotFound, None),

@@ -126,13 +126,14 @@ impl Credentials {
             _ => (&self.valid, sample.needs_existing_room.then_some(RoomNotFound)),
         };
         let other_project = Cell { hidden: Some(PROJECT_ID), ..Cell::new(&fixture.other_key, other_project_reason) };
-        let short = self.one_scope_short(fixture, sample.scope)?;
+        let short = self.strongest_credential_without_scope(fixture, sample.scope)?;
         let short_call = short.map(|short| match sample.filtered_name {
             Some(name) => Cell { hidden: Some(name), ..Cell::new(&short, None) },
             None => Cell::new(&short, Some(ScopeMissing)),
         });
-        let short_frame = short_call.clone().filter(|_| is_frame).map(|cell| cell.in_session(room));
-        let other_room_frame = Cell::new(&self.other_room, Some(OtherRoom)).in_session(&format!("rooms/{OTHER_ROOM}"));
+        let short_frame = short_call.clone().filter(|_| is_frame).map(|cell| cell.sent_in_session(room));
+        let other_room_frame =
+            Cell::new(&self.other_room, Some(OtherRoom)).sent_in_session(&format!("rooms/{OTHER_ROOM}"));
         // A caller whose credential is an invite may only call the method that describes the caller. Even RedeemInvite
         // is refused here, because the sample request names a different room than the invite.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
@@ -156,7 +157,7 @@ impl Credentials {
     }
 
     /// Returns the strongest credential that lacks `scope`, or `None` if the request needs no scope.
-    fn one_scope_short(&self, fixture: &Fixture, scope: Scope) -> Result<Option<String>> {
+    fn strongest_credential_without_scope(&self, fixture: &Fixture, scope: Scope) -> Result<Option<String>> {
         let (removed, added) = match scope {
             Scope::None => return Ok(None),
             Scope::Operator => return Ok(Some(fixture.key.clone())),
@@ -232,7 +233,7 @@ impl Cell {
         Cell { credential: credential.to_owned(), session_room: None, expected, hidden: None }
     }
 
-    fn in_session(self, room: &str) -> Cell {
+    fn sent_in_session(self, room: &str) -> Cell {
         Cell { session_room: Some(room.to_owned()), ..self }
     }
 

@@ -29,7 +29,7 @@ const MIN_SOCKET_AGE: Duration = Duration::from_secs(5);
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn revocation_ends_connections_on_another_gateway_also_after_a_restart_and_without_one_host() -> Result<()> {
+async fn revocation_ends_connections_on_other_gateway_even_after_restart_or_with_a_host_down() -> Result<()> {
     within(async {
         let kit = Kit::find().inspect_err(|lack| report_skipped("revocation of editors", lack)).ok();
         let mut fixture = Fixture::start(3).await?;
@@ -69,7 +69,7 @@ enum Revocation {
 /// credentials.
 async fn revoke_in_every_way(fixture: &Fixture, kit: Option<&Kit>, stage: &str) -> Result<Vec<String>> {
     let owner = fixture.manager(&fixture.key).await?;
-    let victims = create_victims(fixture, &owner, stage).await?;
+    let victims = create_credentials_to_revoke(fixture, &owner, stage).await?;
     let opening = victims.iter().map(|victim| async move {
         Connections::open(fixture, kit, &victim.credential, &format!("{stage}-{}", victim.way)).await
     });
@@ -96,7 +96,7 @@ async fn revoke_in_every_way(fixture: &Fixture, kit: Option<&Kit>, stage: &str) 
     Ok(revoked)
 }
 
-async fn create_victims(fixture: &Fixture, owner: &Client, stage: &str) -> Result<Vec<Victim>> {
+async fn create_credentials_to_revoke(fixture: &Fixture, owner: &Client, stage: &str) -> Result<Vec<Victim>> {
     let signer = Signer::from_key(&fixture.key)?;
     let key = create_key(owner, ApiKeyFormat::Conclave).await?;
     let rotated = create_key(owner, ApiKeyFormat::Conclave).await?;

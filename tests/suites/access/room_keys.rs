@@ -20,8 +20,10 @@ async fn room_keys_and_invites_admit_one_participant_to_one_room() -> Result<()>
         let fixture = Fixture::start(1).await?;
         let owner = fixture.manager(&fixture.key).await?;
         owner.create_room(request!(CreateRoomRequest { name: ROOM })).await?;
-        parc_tokens_find_their_room_and_keep_their_scopes(&fixture, &owner).await.context("parc's tokens")?;
-        replaced_token_stops_with_the_next_call(&fixture, &owner).await.context("replacement")?;
+        room_keys_in_sync_parc_land_format_grant_their_room_and_scopes(&fixture, &owner)
+            .await
+            .context("parc's tokens")?;
+        replaced_token_fails_immediately(&fixture, &owner).await.context("replacement")?;
         concurrent_redemptions_make_one_key(&fixture, &owner).await.context("invite")?;
         recreated_room_refuses_old_keys(&fixture, &owner).await.context("recreated room")?;
         fixture.finish()
@@ -29,12 +31,15 @@ async fn room_keys_and_invites_admit_one_participant_to_one_room() -> Result<()>
     .await
 }
 
-async fn parc_tokens_find_their_room_and_keep_their_scopes(fixture: &Fixture, owner: &Client) -> Result<()> {
+async fn room_keys_in_sync_parc_land_format_grant_their_room_and_scopes(
+    fixture: &Fixture,
+    owner: &Client,
+) -> Result<()> {
     let put = request!(PutEntryRequest { name: ENTRY, value: "1" });
     for (prefix, participant, scope) in
         [("room_", "host", "admin"), ("as_", "bot", "state"), ("view_", "eye", "state.read=*")]
     {
-        let token = create_parc_token(owner, prefix, participant, scope).await?;
+        let token = create_or_replace_short_key(owner, prefix, participant, scope).await?;
         ensure!(is_prefix_and_hex(&token, prefix, 48), "a {prefix} token has another form");
         let caller = fixture.caller(&token).await?;
         ensure!(caller.credential() == CredentialKind::RoomKey, "{caller:?}");
@@ -52,12 +57,12 @@ async fn parc_tokens_find_their_room_and_keep_their_scopes(fixture: &Fixture, ow
     refused(fixture.caller(&format!("room_{}", "0".repeat(48))).await, TokenInvalid)
 }
 
-async fn replaced_token_stops_with_the_next_call(fixture: &Fixture, owner: &Client) -> Result<()> {
+async fn replaced_token_fails_immediately(fixture: &Fixture, owner: &Client) -> Result<()> {
     let get = request!(GetEntryRequest { name: ENTRY });
-    let neighbour = fixture.user(&create_parc_token(owner, "as_", "neighbour", "state").await?).await?;
-    let old = fixture.user(&create_parc_token(owner, "as_", "player", "state").await?).await?;
+    let neighbour = fixture.user(&create_or_replace_short_key(owner, "as_", "neighbour", "state").await?).await?;
+    let old = fixture.user(&create_or_replace_short_key(owner, "as_", "player", "state").await?).await?;
     old.get_entry(get.clone()).await?;
-    let new = create_parc_token(owner, "as_", "player", "state").await?;
+    let new = create_or_replace_short_key(owner, "as_", "player", "state").await?;
     refused(old.get_entry(get.clone()).await, TokenRevoked)?;
     fixture.user(&new).await?.get_entry(get.clone()).await?;
     neighbour.get_entry(get).await?;
@@ -110,7 +115,7 @@ async fn recreated_room_refuses_old_keys(fixture: &Fixture, owner: &Client) -> R
 
 /// Creates a room key in the short format (48 hexadecimal digits). The key replaces the participant's earlier key with
 /// this prefix.
-async fn create_parc_token(owner: &Client, prefix: &str, participant: &str, scope: &str) -> Result<String> {
+async fn create_or_replace_short_key(owner: &Client, prefix: &str, participant: &str, scope: &str) -> Result<String> {
     let request = request!(CreateRoomKeyRequest { parent: ROOM, participant: participant, prefix: prefix });
     let request = CreateRoomKeyRequest { scopes: strings(&[scope]), short: true, replace: true, ..request };
     Ok(owner.create_room_key(request).await?.key)

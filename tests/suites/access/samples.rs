@@ -36,7 +36,7 @@ pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: 
         "DocumentService" => documents(client, room).await?,
         "ParticipantService" => participants(client, room).await?,
         "SecretService" => secrets(client, room).await?,
-        "RoomKeyService" => room_keys(client, room).await?,
+        "RoomKeyService" => room_key_samples(client, room).await?,
         "ProjectService" => projects(fixture).await?,
         service => bail!("add sample requests for {service} to samples.rs"),
     };
@@ -191,7 +191,7 @@ async fn secrets(client: &Client, room: &str) -> Result<Vec<Sample>> {
     ])
 }
 
-async fn room_keys(client: &Client, room: &str) -> Result<Vec<Sample>> {
+async fn room_key_samples(client: &Client, room: &str) -> Result<Vec<Sample>> {
     let create = request!(CreateRoomKeyRequest { parent: room, participant: "guest", invite: Invite::default() });
     let create = CreateRoomKeyRequest { scopes: vec!["rooms.read".into()], ..create };
     let invite = client.create_room_key(create.clone()).await?;

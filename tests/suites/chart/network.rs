@@ -7,7 +7,7 @@ use crate::kit::{golden, kit, values};
 use crate::manifest::{elements, manifests_of_kind, named};
 
 /// Returns a NetworkPolicy peer that selects all pods of the Helm release. `name` is the name of the release's chart.
-fn release_pods(name: &str) -> Value {
+fn helm_release_pod_selector(name: &str) -> Value {
     let labels = json!({ "app.kubernetes.io/name": name, "app.kubernetes.io/instance": "conclave" });
     json!({ "podSelector": { "matchLabels": labels } })
 }
@@ -26,14 +26,16 @@ fn default_values_create_only_the_network_policy_of_the_hosts() -> Result<()> {
 }
 
 #[test]
-fn gateway_policy_admits_the_test_pod_the_given_peers_and_scrapes() -> Result<()> {
-    let Some(kit) = kit("gateway_policy_admits_the_test_pod_the_given_peers_and_scrapes") else { return Ok(()) };
+fn gateway_policy_admits_the_test_pod_the_configured_peers_and_metrics_scrapers() -> Result<()> {
+    let Some(kit) = kit("gateway_policy_admits_the_test_pod_the_configured_peers_and_metrics_scrapers") else {
+        return Ok(());
+    };
     let manifests = kit.read(&golden("everything"))?;
     let policy = &named(&manifests, "NetworkPolicy", "conclave-rooms-gateway")?["spec"];
     let gateways = &named(&manifests, "Deployment", "conclave-rooms-gateway")?["spec"]["selector"];
     ensure!(policy["podSelector"] == *gateways, "{policy}");
     let expected = json!([
-        { "ports": [{ "port": "clients" }], "from": [release_pods("rooms"), namespace("edge")] },
+        { "ports": [{ "port": "clients" }], "from": [helm_release_pod_selector("rooms"), namespace("edge")] },
         { "ports": [{ "port": "clients" }], "from": [namespace("monitoring")] },
     ]);
     ensure!(policy["ingress"] == expected, "{policy}");
@@ -43,8 +45,10 @@ fn gateway_policy_admits_the_test_pod_the_given_peers_and_scrapes() -> Result<()
 }
 
 #[test]
-fn gateway_policy_with_tls_opens_only_ports_with_metrics_to_scrapes() -> Result<()> {
-    let Some(kit) = kit("gateway_policy_with_tls_opens_only_ports_with_metrics_to_scrapes") else { return Ok(()) };
+fn gateway_network_policy_with_tls_lets_scrapers_reach_only_ports_that_serve_metrics() -> Result<()> {
+    let Some(kit) = kit("gateway_network_policy_with_tls_lets_scrapers_reach_only_ports_that_serve_metrics") else {
+        return Ok(());
+    };
     for (change, ports) in [
         ("tls.clients.acceptPlain=false", json!([{ "port": "gateway-probes" }])),
         ("tls.clients.acceptPlain=true", json!([{ "port": "clients" }, { "port": "gateway-probes" }])),
@@ -53,7 +57,7 @@ fn gateway_policy_with_tls_opens_only_ports_with_metrics_to_scrapes() -> Result<
         let changes = format!("networkPolicy.gateways.enabled=true,{change}");
         let manifests = kit.manifests(&["--values", &values("tls-cert-manager"), "--set", &changes])?;
         let rules = &named(&manifests, "NetworkPolicy", "conclave-gateway")?["spec"]["ingress"];
-        ensure!(rules[0]["from"] == json!([release_pods("conclave")]), "{change}: {rules}");
+        ensure!(rules[0]["from"] == json!([helm_release_pod_selector("conclave")]), "{change}: {rules}");
         ensure!(rules[1]["ports"] == ports, "{change}: {rules}");
     }
     Ok(())
@@ -67,7 +71,7 @@ fn egress_policy_limits_hosts_and_gateways_but_not_hooks() -> Result<()> {
     let dns = json!([{ "port": 53, "protocol": "UDP" }, { "port": 53, "protocol": "TCP" }]);
     let expected = json!([
         { "ports": dns, "to": [namespace("kube-system")] },
-        { "ports": [{ "port": 7100 }, { "port": 7080 }], "to": [release_pods("rooms")] },
+        { "ports": [{ "port": 7100 }, { "port": 7080 }], "to": [helm_release_pod_selector("rooms")] },
         { "ports": [{ "port": 443 }], "to": [{ "ipBlock": { "cidr": "192.0.2.0/24" } }] },
     ]);
     ensure!(policy["policyTypes"] == json!(["Egress"]) && policy["egress"] == expected, "{policy}");

@@ -35,8 +35,8 @@ fn claims(count: usize) -> Vec<Value> {
 }
 
 #[test]
-fn another_count_runs_hooks_and_restarts_no_pod() -> Result<()> {
-    let Some(kit) = kit("another_count_runs_hooks_and_restarts_no_pod") else { return Ok(()) };
+fn changing_the_host_count_runs_helm_hooks_and_restarts_no_pod() -> Result<()> {
+    let Some(kit) = kit("changing_the_host_count_runs_helm_hooks_and_restarts_no_pod") else { return Ok(()) };
     let before = ["conclave-before-upgrade"];
     let both = ["conclave-after-upgrade", "conclave-before-upgrade"];
     for (case, from, to, expected) in [
@@ -62,8 +62,10 @@ fn another_count_runs_hooks_and_restarts_no_pod() -> Result<()> {
 }
 
 #[test]
-fn founders_are_remembered_without_the_record_or_without_the_statefulset() -> Result<()> {
-    let Some(kit) = kit("founders_are_remembered_without_the_record_or_without_the_statefulset") else { return Ok(()) };
+fn chart_remembers_the_founder_count_if_either_configmap_or_statefulset_is_missing() -> Result<()> {
+    let Some(kit) = kit("chart_remembers_the_founder_count_if_either_configmap_or_statefulset_is_missing") else {
+        return Ok(());
+    };
     let first = kit.read(&golden("defaults"))?;
     let statefulset = vec![named(&first, "StatefulSet", "conclave-host")?.clone()];
     let record = vec![named(&first, "ConfigMap", "conclave-hosts")?.clone()];

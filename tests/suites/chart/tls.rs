@@ -40,8 +40,8 @@ fn generated_certificates_are_valid_only_for_their_own_names() -> Result<()> {
 }
 
 #[test]
-fn cert_manager_is_asked_for_each_hosts_address_and_a_nameless_gateway_certificate() -> Result<()> {
-    let Some(kit) = kit("cert_manager_is_asked_for_each_hosts_address_and_a_nameless_gateway_certificate") else {
+fn certificate_requests_name_each_hosts_address_but_no_dns_name_for_the_gateway() -> Result<()> {
+    let Some(kit) = kit("certificate_requests_name_each_hosts_address_but_no_dns_name_for_the_gateway") else {
         return Ok(());
     };
     let manifests = kit.read(&golden("tls-cert-manager"))?;

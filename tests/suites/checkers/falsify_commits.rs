@@ -19,7 +19,7 @@ pub const ALL: [(&str, &str, Falsify); 10] = [
     ("a refused commit took effect", EFFECTS, mark_applied_commit_as_refused),
     ("a refused commit left its item in the queue", EFFECTS, count_one_more_sent_item),
     ("two commits have the same revisions", RANGES, copy_acknowledged_commit),
-    ("a repeated commit gets new revisions", REPEATS, shift_revisions_of_repeat),
+    ("a repeated commit gets new revisions", REPEATS, shift_revision_in_retry_reply),
     ("a listing lacks one write of a commit", READERS, drop_listed_entry),
     ("a watcher gets a commit in two batches", WATCHERS, split_batch),
     ("a watcher gets a commit twice", WATCHERS, repeat_batch),
@@ -29,7 +29,7 @@ pub const ALL: [(&str, &str, Falsify); 10] = [
 ];
 
 fn mark_applied_commit_as_refused(history: &mut History) -> Option<()> {
-    first_completion(history)?.replies = vec![CommitReply::LeaseLost];
+    first_acknowledged_worker_commit(history)?.replies = vec![CommitReply::LeaseLost];
     Some(())
 }
 
@@ -39,12 +39,12 @@ fn count_one_more_sent_item(history: &mut History) -> Option<()> {
 }
 
 fn copy_acknowledged_commit(history: &mut History) -> Option<()> {
-    let copy = first_completion(history)?.clone();
+    let copy = first_acknowledged_worker_commit(history)?.clone();
     history.commits.commits.push(copy);
     Some(())
 }
 
-fn shift_revisions_of_repeat(history: &mut History) -> Option<()> {
+fn shift_revision_in_retry_reply(history: &mut History) -> Option<()> {
     let mut commits = history.commits.commits.iter_mut();
     commits.find_map(|commit| match &mut commit.replies[..] {
         [CommitReply::Committed { .. }, CommitReply::Committed { revision, .. }] => {
@@ -80,7 +80,7 @@ fn clear_commit_revision(history: &mut History) -> Option<()> {
 }
 
 fn deliver_completed_item_again(history: &mut History) -> Option<()> {
-    let completed = first_completion(history)?.delivery()?;
+    let completed = first_acknowledged_worker_commit(history)?.delivery()?;
     let deliveries = &mut history.commits.deliveries;
     let mut again: WorkerDelivery = deliveries.iter().find(|received| received.delivery == completed)?.clone();
     again.delivery.attempt += 1;
@@ -89,7 +89,7 @@ fn deliver_completed_item_again(history: &mut History) -> Option<()> {
 }
 
 fn count_result_twice(history: &mut History) -> Option<()> {
-    let result = result_key(first_completion(history)?.delivery()?.item);
+    let result = result_key(first_acknowledged_worker_commit(history)?.delivery()?.item);
     let batches = &mut history.commits.ending.as_mut()?.all_events.batches;
     batches.iter_mut().flat_map(|batch| &mut batch.events).find_map(|event| match &mut event.kind {
         CommitEventKind::Written { key, value } if *key == result => value.replace(2).map(drop),
@@ -98,7 +98,7 @@ fn count_result_twice(history: &mut History) -> Option<()> {
 }
 
 /// Returns the first acknowledged commit with which a worker completed a queue delivery.
-fn first_completion(history: &mut History) -> Option<&mut Commit> {
+fn first_acknowledged_worker_commit(history: &mut History) -> Option<&mut Commit> {
     let mut commits = history.commits.commits.iter_mut();
     commits.find(|commit| commit.delivery().is_some() && commit.acknowledged_revisions().is_some())
 }

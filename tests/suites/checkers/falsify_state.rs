@@ -18,7 +18,7 @@ pub const ALL: [(&str, &str, Falsify); 8] = [
     ("an acknowledged write of an entry is lost", WRITES, lose_write),
     ("a refused write changed an entry", WRITES, mark_applied_write_as_refused),
     ("a read returns a wrong value", READS, corrupt_read_value),
-    ("a condition fails against a revision that the entry never had", CONDITIONS, name_unwritten_revision),
+    ("a condition fails against a revision that the entry never had", CONDITIONS, report_nonexistent_entry_revision),
     ("a watcher missed a change", WATCHERS, drop_watched_change),
     ("a watcher got a change twice", WATCHERS, repeat_watched_change),
     ("an entry expires too early", EXPIRY, expire_early),
@@ -46,7 +46,7 @@ fn corrupt_read_value(history: &mut History) -> Option<()> {
     Some(())
 }
 
-fn name_unwritten_revision(history: &mut History) -> Option<()> {
+fn report_nonexistent_entry_revision(history: &mut History) -> Option<()> {
     let failed = first_operation(history, |operation| matches!(operation.outcome, Outcome::ConditionFailed { .. }))?;
     failed.outcome = Outcome::ConditionFailed { entry_revision: u64::from(u32::MAX) };
     Some(())

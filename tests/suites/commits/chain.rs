@@ -89,7 +89,7 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
         // a small portion, and the kill would interrupt no work.
         let leader = cluster.leader_of(ROOM_ID).await?;
         send_items(client, first..end).await?;
-        let finished = wait_until_finished(client, &mut workers, first + 1).await?;
+        let finished = wait_for_last_stage_acks(client, &mut workers, first + 1).await?;
         match kill {
             Kill::Workers => workers.kill_and_restart_one_per_stage()?,
             Kill::Leader => cluster.kill_host(leader).and_then(|()| cluster.start_host(leader))?,
@@ -102,7 +102,7 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
         eprintln!("{:>4} s: {finished} of {items} items finished; {}", begun.elapsed().as_secs(), kill.description());
         evidence.save()?;
     }
-    wait_until_finished(client, &mut workers, items).await?;
+    wait_for_last_stage_acks(client, &mut workers, items).await?;
     evidence.fact("time until the last item was finished", format!("{} s", begun.elapsed().as_secs()));
     evidence.fact("commits refused because a delivery had ended", workers.count_refused_commits());
     evidence.fact("deliveries that were repeated", results::require_empty_queues(client, items).await?);
@@ -120,7 +120,9 @@ async fn prepare_room(client: &Client, items: u64) -> Result<()> {
         .await?;
     for stage in 1..=STAGES {
         let settings = Some(QueueSettings { max_attempts: Some(MAX_ATTEMPTS), ..Default::default() });
-        client.create_queue(CreateQueueRequest { name: queue_of(stage), settings, ..Default::default() }).await?;
+        client
+            .create_queue(CreateQueueRequest { name: input_queue_of_stage(stage), settings, ..Default::default() })
+            .await?;
     }
     Ok(())
 }
@@ -131,15 +133,15 @@ async fn send_items(client: &Client, numbers: std::ops::Range<u64>) -> Result<()
     let item = |number: &u64| NewItem { body: format!("{number:08}").into(), ..Default::default() };
     for batch in numbers.collect::<Vec<_>>().chunks(MAX_BATCH_ITEMS) {
         let (items, request_id) = (batch.iter().map(item).collect(), format!("items-from-{}", batch[0]));
-        let request = SendItemsRequest { parent: queue_of(1), items, request_id, ..Default::default() };
+        let request = SendItemsRequest { parent: input_queue_of_stage(1), items, request_id, ..Default::default() };
         eventually("a send to the first stage", || async { Ok(client.send_items(request.clone()).await?) }).await?;
     }
     Ok(())
 }
 
 /// Waits until the last stage has acknowledged at least `wanted` items, and returns their number.
-async fn wait_until_finished(client: &Client, workers: &mut Workers, wanted: u64) -> Result<u64> {
-    let request = GetQueueRequest { name: queue_of(STAGES), ..Default::default() };
+async fn wait_for_last_stage_acks(client: &Client, workers: &mut Workers, wanted: u64) -> Result<u64> {
+    let request = GetQueueRequest { name: input_queue_of_stage(STAGES), ..Default::default() };
     let (mut finished, mut last_progress) = (0, Instant::now());
     loop {
         let read = eventually("the last queue", || async { Ok(client.get_queue(request.clone()).await?) }).await?;
@@ -159,7 +161,7 @@ async fn wait_until_finished(client: &Client, workers: &mut Workers, wanted: u64
 }
 
 /// Returns the name of the queue from which a stage receives. Stages count from 1.
-fn queue_of(stage: usize) -> String {
+fn input_queue_of_stage(stage: usize) -> String {
     format!("{ROOM}/queues/stage-{stage}")
 }
 

@@ -38,8 +38,8 @@ async fn commits_of_128_writes_of_each_kind_stop_no_replica_in_a_room_with_10000
             let request = commit_of(numbers.map(|number| push(number, &first_update)));
             client.commit(request).await.with_context(|| format!("the documents from number {first} on"))?;
         }
-        commit_to_state_and_log(client).await?;
-        commit_to_queue(client).await?;
+        commit_state_writes_and_messages(client).await?;
+        commit_sends_acks_and_nacks(client).await?;
         commit_128_writes(client, "updates", |number| push(number, &second_update)).await?;
         require_refusal_of_new_document(client, &first_update).await?;
 
@@ -69,7 +69,7 @@ async fn commit_128_writes(client: &Client, what: &str, write: impl FnMut(usize)
 }
 
 /// Commits puts, additions, deletions and posts. Only the 128 counters remain in the state.
-async fn commit_to_state_and_log(client: &Client) -> Result<()> {
+async fn commit_state_writes_and_messages(client: &Client) -> Result<()> {
     let payload = Bytes::from(vec![b'x'; PAYLOAD_BYTES]);
     let value_name = |number| format!("state/values/{number}");
     commit_128_writes(client, "puts", |number| {
@@ -90,7 +90,7 @@ async fn commit_to_state_and_log(client: &Client) -> Result<()> {
 }
 
 /// Commits sends of 1,024 items, acknowledgements of 896 of them, and nacks that dead-letter the other 128.
-async fn commit_to_queue(client: &Client) -> Result<()> {
+async fn commit_sends_acks_and_nacks(client: &Client) -> Result<()> {
     let items = vec![NewItem { body: vec![b'x'; 400].into(), ..Default::default() }; ITEMS_PER_SEND];
     let send = SendItemsRequest { parent: QUEUE.to_owned(), items, ..Default::default() };
     commit_128_writes(client, "sends", |_| Kind::SendItems(send.clone())).await?;

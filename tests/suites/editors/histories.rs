@@ -128,13 +128,13 @@ async fn smallest(mut failing: History, mut failure: Error, scene: &Fixture) -> 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copies_are_equal_after_random_histories() {
+async fn document_copies_are_equal_after_random_editing_histories() {
     let seconds = env::var(SECONDS).ok().and_then(|seconds| seconds.parse().ok()).unwrap_or(DEFAULT_SECONDS);
     let mut left = Duration::from_secs(seconds);
     let mut seed = seed_of_run("histories") as u32;
     while !left.is_zero() {
         let time = left.min(ROUND);
-        play("copies_are_equal_after_random_histories", async |scene| {
+        play("document_copies_are_equal_after_random_editing_histories", async |scene| {
             play_histories_for_duration(time, &mut seed, scene).await
         })
         .await;

@@ -21,7 +21,7 @@ async fn first_editor_uploads_a_large_existing_document_completely() {
             import(scene, paper, protocol, trace::load(paper, STAND_IN_EDITS)?.into()).await?;
         }
         let paper = "friendsforever";
-        import(scene, paper, Protocol::Hocuspocus, trace::load_concurrent(paper, STAND_IN_EDITS)?).await
+        import(scene, paper, Protocol::Hocuspocus, trace::load_concurrent_trace(paper, STAND_IN_EDITS)?).await
     })
     .await;
 }

@@ -45,7 +45,7 @@ async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()
         words.push(format!("{};", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    wait_until_all_provider_releases_show_words(&mut editors, &words).await?;
+    wait_until_editors_show_words(&mut editors, &words).await?;
 
     // Skip pycrdt, which does not implement awareness.
     for (release, editor) in editors.iter_mut().filter(|(release, _)| release.protocol != Pycrdt) {
@@ -59,7 +59,7 @@ async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()
         words.push(format!("{} without a line;", release.package));
         editor.append(&words[words.len() - 1]).await?;
     }
-    for (release, state) in wait_until_all_provider_releases_show_words(&mut editors, &words).await? {
+    for (release, state) in wait_until_editors_show_words(&mut editors, &words).await? {
         let expected = if release.protocol == Pycrdt { 1 } else { 2 };
         ensure!(state.look.connects == expected, "{}: {} connections", release.package, state.look.connects);
     }
@@ -69,7 +69,7 @@ async fn check_provider_releases_edit_one_document(scene: &Fixture) -> Result<()
     Ok(())
 }
 
-async fn wait_until_all_provider_releases_show_words(
+async fn wait_until_editors_show_words(
     editors: &mut [(Release, Editor)],
     words: &[String],
 ) -> Result<Vec<(Release, State)>> {

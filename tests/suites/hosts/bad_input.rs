@@ -13,13 +13,13 @@ use crate::fixture::with_cluster;
 const SHARDS: u16 = 2;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn wrong_hosts_and_wrong_node_commands_are_refused_and_change_nothing() -> Result<()> {
+async fn misconfigured_hosts_and_invalid_node_commands_are_refused_and_change_nothing() -> Result<()> {
     with_cluster(3, SHARDS, &[], async |fixture| {
         let cluster = &*fixture.cluster;
         let before = cluster.table().await?;
         check_other_token_is_refused(cluster).await.context("a host with another token")?;
         check_folder_of_other_cluster_is_refused(cluster).await.context("a host with another cluster's folder")?;
-        check_name_in_use_is_refused(cluster).await.context("two hosts with one name")?;
+        check_duplicate_address_is_refused(cluster).await.context("two hosts with one name")?;
         check_node_commands_are_refused(cluster).await?;
         let after = cluster.table().await?;
         ensure!(after.nodes == before.nodes, "the nodes {:?} have become {:?}", before.nodes, after.nodes);
@@ -30,7 +30,7 @@ async fn wrong_hosts_and_wrong_node_commands_are_refused_and_change_nothing() ->
 
 async fn check_other_token_is_refused(cluster: &Cluster) -> Result<()> {
     let data = cluster.folder().join("other-token");
-    let host = start_wrong_host(cluster, &data, &["--cluster-token", "the-token-of-another-test-cluster"])?;
+    let host = start_untracked_joining_host(cluster, &data, &["--cluster-token", "the-token-of-another-test-cluster"])?;
     eventually("a refusal of the token", || async { says(&host.log(), &["another cluster token"]) }).await
 }
 
@@ -39,14 +39,16 @@ async fn check_folder_of_other_cluster_is_refused(cluster: &Cluster) -> Result<(
     other.wait_for_latest_feature_level().await?;
     let joined = other.add_host(&[]).await?;
     other.kill_hosts(&[0, joined])?;
-    let mut host = start_wrong_host(cluster, &other.data_folder(joined), &["--cluster-token", CLUSTER_TOKEN])?;
+    let mut host =
+        start_untracked_joining_host(cluster, &other.data_folder(joined), &["--cluster-token", CLUSTER_TOKEN])?;
     says(&host.refused().await?, &["belongs to cluster", "not to cluster"])
 }
 
-async fn check_name_in_use_is_refused(cluster: &Cluster) -> Result<()> {
+async fn check_duplicate_address_is_refused(cluster: &Cluster) -> Result<()> {
     let name = cluster.host_address(1);
     let data = cluster.folder().join("same-name");
-    let mut host = start_wrong_host(cluster, &data, &["--cluster-token", CLUSTER_TOKEN, "--advertise", name])?;
+    let mut host =
+        start_untracked_joining_host(cluster, &data, &["--cluster-token", CLUSTER_TOKEN, "--advertise", name])?;
     says(&host.refused().await?, &[name, "is already in use by a running host"])
 }
 
@@ -69,7 +71,7 @@ async fn check_node_commands_are_refused(cluster: &Cluster) -> Result<()> {
 
 /// Starts a host that tries to join `cluster`. The test cluster does not track the host, so that operator commands
 /// never ask that host.
-fn start_wrong_host(cluster: &Cluster, data: &Path, flags: &[&str]) -> Result<Process> {
+fn start_untracked_joining_host(cluster: &Cluster, data: &Path, flags: &[&str]) -> Result<Process> {
     let (program, data) = (binary()?.display().to_string(), data.display().to_string());
     let (address, hosts) = (free_address()?, cluster.running_host_addresses());
     let common = [&program, "host", "--listen", &address, "--data", &data, "--join", &hosts];

@@ -135,7 +135,7 @@ impl<'a> Fixture<'a> {
     }
 
     /// Returns the index of the host whose address is in a field of a status record.
-    pub fn host_at(&self, address: &Value) -> Result<usize> {
+    pub fn host_index_by_address(&self, address: &Value) -> Result<usize> {
         let found = self.cluster.host_addresses().iter().position(|known| address == known.as_str());
         found.with_context(|| format!("{address} is none of the hosts"))
     }

@@ -22,26 +22,26 @@ const ITEMS_PER_SHARD: usize = 48;
 const ITEM_BYTES: usize = 32 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn moves_finish_after_kills_and_turn_back_when_their_target_is_drained() -> Result<()> {
+async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_is_drained() -> Result<()> {
     with_cluster(3, SHARDS, &SLOW_COPIES, async |fixture| {
         fill_shards(fixture).await?;
 
         let newcomer = fixture.cluster.add_host(&[]).await?;
-        wait_for_copy(fixture).await?;
+        wait_until_shard_is_copying(fixture).await?;
         kill_and_restart(fixture, newcomer).await.context("the receiving host was killed")?;
         fixture.wait_until_host_has_its_share(newcomer).await?;
 
         let address = fixture.cluster.host_address(newcomer);
         fixture.cluster.run_as_operator(&["node", "drain", "--no-wait", address]).await?;
-        let sender = shard_leader(fixture, wait_for_copy(fixture).await?).await?;
+        let sender = shard_leader(fixture, wait_until_shard_is_copying(fixture).await?).await?;
         kill_and_restart(fixture, sender).await.context("the sending host was killed")?;
         fixture.run_node_command("drain", newcomer).await?;
 
-        check_move_turns_back(fixture, newcomer).await.context("the receiving host was drained")?;
+        check_interrupted_move_is_cancelled(fixture, newcomer).await.context("the receiving host was drained")?;
 
         let metadata_leader = metadata_leader(fixture).await?;
         fixture.run_node_command("resume", newcomer).await?;
-        wait_for_copy(fixture).await?;
+        wait_until_shard_is_copying(fixture).await?;
         kill_and_restart(fixture, metadata_leader).await.context("the metadata leader was killed")?;
         fixture.wait_until_host_has_its_share(newcomer).await?;
         fixture.check_three_replicas_per_group().await
@@ -62,7 +62,7 @@ async fn fill_shards(fixture: &mut Fixture<'_>) -> Result<()> {
 }
 
 /// Waits until `conclave status --moves` shows that a shard is being copied, and returns the shard.
-async fn wait_for_copy(fixture: &Fixture<'_>) -> Result<ShardId> {
+async fn wait_until_shard_is_copying(fixture: &Fixture<'_>) -> Result<ShardId> {
     eventually("a shard that is being copied", || async {
         let moves = fixture.cluster.moves().await?;
         let mut copies = moves.iter().filter(|record| record["step"] == "copying");
@@ -81,11 +81,11 @@ async fn kill_and_restart(fixture: &mut Fixture<'_>, host: usize) -> Result<()> 
 /// Checks that an unfinished replica move is reversed. Resumes a drained host, and drains it again while the first
 /// shard is being copied to it. That shard must end up with its old replica ids. If the move had instead finished and a
 /// second move had undone it, one replica would have a new id.
-async fn check_move_turns_back(fixture: &Fixture<'_>, host: usize) -> Result<()> {
+async fn check_interrupted_move_is_cancelled(fixture: &Fixture<'_>, host: usize) -> Result<()> {
     fixture.cluster.wait_until_settled().await?;
     let before = fixture.cluster.table().await?;
     fixture.run_node_command("resume", host).await?;
-    let shard = wait_for_copy(fixture).await?;
+    let shard = wait_until_shard_is_copying(fixture).await?;
     fixture.run_node_command("drain", host).await?;
     fixture.wait_for_host(host, "a drained host without replicas", |record| record["replicas"] == 0).await?;
     fixture.cluster.wait_until_settled().await?;
@@ -101,7 +101,7 @@ fn replica_ids(table: &ClusterTable, shard: ShardId) -> BTreeSet<ReplicaId> {
 async fn shard_leader(fixture: &Fixture<'_>, shard: ShardId) -> Result<usize> {
     eventually("a leader of the shard", || async {
         let shards = fixture.cluster.shards()?;
-        fixture.host_at(&shards.get(usize::from(shard.0)).context("no such shard")?["leader"])
+        fixture.host_index_by_address(&shards.get(usize::from(shard.0)).context("no such shard")?["leader"])
     })
     .await
 }
@@ -109,7 +109,9 @@ async fn shard_leader(fixture: &Fixture<'_>, shard: ShardId) -> Result<usize> {
 async fn metadata_leader(fixture: &Fixture<'_>) -> Result<usize> {
     eventually("a leader of the metadata group", || async {
         let hosts = fixture.cluster.status()?;
-        fixture.host_at(&hosts.iter().find(|record| record["metadata"] == "leads").context("no host leads")?["host"])
+        fixture.host_index_by_address(
+            &hosts.iter().find(|record| record["metadata"] == "leads").context("no host leads")?["host"],
+        )
     })
     .await
 }

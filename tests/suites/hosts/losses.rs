@@ -11,7 +11,7 @@ use crate::fixture::{Fixture, SHARDS, with_cluster};
 const REPLACE_AFTER: &str = "CONCLAVE_CLUSTER_REPLACE_AFTER";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_host_is_replaced_and_gets_a_share_again_when_it_returns() -> Result<()> {
+async fn a_lost_host_is_replaced_and_gets_its_share_of_replicas_when_it_returns() -> Result<()> {
     with_cluster(3, SHARDS, &[(REPLACE_AFTER, "2s")], async |fixture| {
         fixture.grow(&[]).await?;
         let lost = *fixture.metadata_hosts().await?.first().context("no host has a metadata replica")?;
@@ -47,7 +47,7 @@ async fn wait_until_host_runs_only_listed_replicas(fixture: &Fixture<'_>, host: 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn with_replacement_off_no_host_is_lost_and_moves_pause_while_a_shard_lacks_voters() -> Result<()> {
+async fn with_auto_replace_off_dead_hosts_stay_and_moves_pause_while_a_shard_lacks_voters() -> Result<()> {
     with_cluster(3, SHARDS, &[(REPLACE_AFTER, "off")], async |fixture| {
         fixture.grow(&[]).await?;
         let before = fixture.cluster.table().await?;

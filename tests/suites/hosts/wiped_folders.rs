@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::fixture::{Fixture, SHARDS, with_cluster};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_empty_folder_takes_over_its_name_and_the_old_folder_is_then_refused() -> Result<()> {
+async fn host_with_an_empty_folder_replaces_the_old_node_and_the_old_folder_is_then_refused() -> Result<()> {
     with_cluster(3, SHARDS, &[], async |fixture| {
         let joined = fixture.grow(&[]).await?;
         // Only one host has joined, so the first of the three metadata replicas is on a founder.
@@ -23,7 +23,7 @@ async fn an_empty_folder_takes_over_its_name_and_the_old_folder_is_then_refused(
         fixture.cluster.kill_host(founder)?;
         fixture.cluster.wipe_host(founder)?;
         fixture.cluster.start_host(founder)?;
-        wait_for_takeover(fixture, founder, &before).await.context("a second wipe of the same host")
+        wait_until_host_is_rebuilt(fixture, founder, &before).await.context("a second wipe of the same host")
     })
     .await
 }
@@ -35,7 +35,7 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     fixture.cluster.kill_host(host)?;
     fs::rename(&folder, &old)?;
     fixture.cluster.start_host(host)?;
-    wait_for_takeover(fixture, host, &before).await?;
+    wait_until_host_is_rebuilt(fixture, host, &before).await?;
 
     fixture.cluster.stop_host(host).await?;
     fs::rename(&folder, &newest)?;
@@ -65,7 +65,7 @@ async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: 
     for other in all.into_iter().filter(|other| *other != host) {
         fixture.cluster.start_host(other)?;
     }
-    let takeover = wait_for_takeover(fixture, host, &before).await;
+    let takeover = wait_until_host_is_rebuilt(fixture, host, &before).await;
     let exit = fixture.cluster.poll_host_exit_status(host)?;
     ensure!(exit.is_none(), "the wiped host has exited: {exit:?}");
     takeover?;
@@ -74,7 +74,7 @@ async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: 
 
 /// Waits until a host that started on an empty folder is rebuilt as the same node. `before` is the host's earlier
 /// record in `conclave status`.
-async fn wait_for_takeover(fixture: &Fixture<'_>, host: usize, before: &Value) -> Result<()> {
+async fn wait_until_host_is_rebuilt(fixture: &Fixture<'_>, host: usize, before: &Value) -> Result<()> {
     let is_rebuilt = |record: &Value| {
         record["store"].as_u64() > before["store"].as_u64()
             && record["replicas"] == before["replicas"]

@@ -9,17 +9,17 @@ use conclave_tests::mesh::Window;
 use conclave_workload::patience::{POLL, eventually};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, until_status};
+use crate::fixture::{Fixture, wait_for_agent_status};
 
 const CLAIM_TTL: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn claim_ends_without_signs_of_life_and_stays_during_a_wait() -> Result<()> {
+async fn task_claim_expires_if_the_agent_is_silent_but_not_while_it_calls_wait() -> Result<()> {
     let fixture = Fixture::with_claim_ttl(CLAIM_TTL).await?;
     // Both checks mostly wait for time to pass, so they run side by side.
     let (ending, staying) = tokio::join!(
         within(Box::pin(task_fails_after_three_ended_claims_and_late_reports_change_nothing(&fixture))),
-        within(Box::pin(long_wait_keeps_window_and_claim(&fixture))),
+        within(Box::pin(long_wait_keeps_leases_alive(&fixture))),
     );
     fixture.finish([("claims that end", ending), ("a long wait", staying)])
 }
@@ -31,15 +31,15 @@ async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fix
     let late_report = json!({"task": "t1", "report": "too late"});
 
     claim(&alice, 1).await?;
-    until_task_is(&observer, "open").await?;
+    wait_for_task_state(&observer, "open").await?;
     alice.refused("done", late_report.clone(), "claim_lost").await?;
 
     claim(&bob, 2).await?;
     alice.refused("done", late_report.clone(), "claim_lost").await?;
-    until_task_is(&observer, "open").await?;
+    wait_for_task_state(&observer, "open").await?;
 
     claim(&carol, 3).await?;
-    until_task_is(&observer, "failed").await?;
+    wait_for_task_state(&observer, "failed").await?;
     carol.refused("done", late_report, "claim_lost").await?;
     alice.refused("claim_task", json!({"task": "t1"}), "task_closed").await?;
     let task = task(&observer).await?;
@@ -50,7 +50,7 @@ async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fix
     fixture.window("ending", "bob").call("status", json!({})).await.map(drop)
 }
 
-async fn long_wait_keeps_window_and_claim(fixture: &Fixture) -> Result<()> {
+async fn long_wait_keeps_leases_alive(fixture: &Fixture) -> Result<()> {
     let [observer, alice] = fixture.team("staying", ["observer", "alice"]).await?;
     let observer = fixture.on_second_gateway(&observer);
     let second_window = fixture.on_second_gateway(&fixture.window("staying", "alice"));
@@ -64,7 +64,7 @@ async fn long_wait_keeps_window_and_claim(fixture: &Fixture) -> Result<()> {
     ensure!(answer["timed_out"] == true, "{answer}");
     let done = alice.call("done", json!({"task": "t1", "report": "finished"})).await?;
     ensure!(done["task"]["state"] == "done" && done["task"]["attempt"] == 1, "{done}");
-    until_status(&second_window, |status| status == "offline").await
+    wait_for_agent_status(&second_window, |status| status == "offline").await
 }
 
 async fn poll_until_claim_or_window_is_lost(observer: &Window, second_window: &Window) -> Result<()> {
@@ -83,7 +83,7 @@ async fn claim(window: &Window, attempt: u32) -> Result<()> {
     Ok(())
 }
 
-async fn until_task_is(observer: &Window, state: &str) -> Result<()> {
+async fn wait_for_task_state(observer: &Window, state: &str) -> Result<()> {
     eventually(&format!("a task that is {state}"), || async {
         let task = task(observer).await?;
         ensure!(task["state"] == state, "{task}");

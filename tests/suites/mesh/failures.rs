@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use conclave_tests::claims::within;
 use conclave_tests::cluster::binary;
-use conclave_tests::mesh::{Window, wait_until_served};
+use conclave_tests::mesh::{Window, wait_until_gateway_lists_meshworks};
 use conclave_workload::patience::eventually;
 use serde_json::json;
 use tokio::sync::watch;
@@ -14,10 +14,13 @@ const KILLS: usize = 4;
 const MESSAGES_PER_KILL: usize = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn killed_or_stopped_gateway_loses_and_repeats_no_message() -> Result<()> {
+async fn no_message_is_lost_or_repeated_when_a_gateway_is_killed_or_stopped() -> Result<()> {
     let mut fixture = Fixture::start().await?;
     let stopped = within(Box::pin(stopping_gateway_answers_waits_at_once(&mut fixture))).await;
-    let killed = within(Box::pin(linked_meshworks_have_each_message_once_and_in_order(&mut fixture))).await;
+    let killed = within(Box::pin(linked_meshwork_receives_each_message_once_and_in_order_despite_gateway_restarts(
+        &mut fixture,
+    )))
+    .await;
     fixture.finish([("a stopped gateway", stopped), ("a killed gateway", killed)])
 }
 
@@ -27,14 +30,16 @@ async fn stopping_gateway_answers_waits_at_once(fixture: &mut Fixture) -> Result
     let binary = binary()?;
     let (answer, restarted) = tokio::join!(wait.answer(), fixture.cluster.restart_gateway_with_binary(&binary));
     restarted?;
-    wait_until_served(&fixture.cluster.address(), &fixture.key).await?;
+    wait_until_gateway_lists_meshworks(&fixture.cluster.address(), &fixture.key).await?;
     let answer = answer?;
     ensure!(answer["timed_out"] == true, "{answer}");
     send(&fixture.on_second_gateway(&alice), "bob", "go on").await?;
     expect_messages(&fixture.on_second_gateway(&bob), &["go on"]).await
 }
 
-async fn linked_meshworks_have_each_message_once_and_in_order(fixture: &mut Fixture) -> Result<()> {
+async fn linked_meshwork_receives_each_message_once_and_in_order_despite_gateway_restarts(
+    fixture: &mut Fixture,
+) -> Result<()> {
     let [alice] = fixture.team("near", ["alice"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;
     alice.call("link", json!({"target_meshwork": "far"})).await?;
@@ -42,7 +47,7 @@ async fn linked_meshworks_have_each_message_once_and_in_order(fixture: &mut Fixt
     let mut sent: Vec<String> = (0..KILLS * MESSAGES_PER_KILL).map(|number| format!("message {number}")).collect();
 
     for (round, texts) in sent.chunks(MESSAGES_PER_KILL).enumerate() {
-        wait_until_served(&fixture.cluster.address(), &fixture.key).await?;
+        wait_until_gateway_lists_meshworks(&fixture.cluster.address(), &fixture.key).await?;
         let (progress, mut acknowledged) = watch::channel(0);
         let sender = tokio::spawn(send_with_fallback(alice.clone(), surviving_alice.clone(), texts.to_vec(), progress));
         // Ignore the error of a closed channel. The channel closes early only if the `sender` task fails, and awaiting

@@ -33,8 +33,8 @@ impl Fixture {
     pub async fn with_claim_ttl(claim_ttl: Duration) -> Result<Fixture> {
         let cluster = mesh::start_cluster(1, 2, claim_ttl).await?;
         let second_gateway = mesh::start_extra_gateway(&cluster, claim_ttl)?;
-        let key = mesh::account_key(&cluster, "owner").await;
-        mesh::wait_until_served(&second_gateway.address, &key).await?;
+        let key = mesh::create_account_key(&cluster, "owner").await;
+        mesh::wait_until_gateway_lists_meshworks(&second_gateway.address, &key).await?;
         let owner = Window::new(&cluster.address(), &key);
         Ok(Fixture { cluster, second_gateway, key, owner })
     }
@@ -73,7 +73,7 @@ impl OpenWait {
     /// Starts a long wait, and returns when the board shows that the agent waits.
     pub async fn begin(window: &Window) -> Result<OpenWait> {
         let wait = OpenWait::start(window, 1);
-        until_status(window, |status| status == "waiting").await?;
+        wait_for_agent_status(window, |status| status == "waiting").await?;
         Ok(wait)
     }
 
@@ -113,7 +113,7 @@ impl Drop for OpenWait {
 
 /// Polls the team's status board until `is_wanted` accepts the status of the agent that `window` acts as. The polls do
 /// not count as activity of that agent.
-pub async fn until_status(window: &Window, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
+pub async fn wait_for_agent_status(window: &Window, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
     let me = window.call("whoami", json!({})).await?;
     let path = format!("/meshworks/{}/board", text(&me["meshwork"])?);
     eventually("the wanted status", || async {

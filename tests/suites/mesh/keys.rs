@@ -8,7 +8,7 @@ use conclave_proto::v1::{
     GetRoomRequest, ListRoomsRequest, RevokeTokenRequest, WatchRoomResponse, watch_room_response,
 };
 use conclave_tests::cluster::CLUSTER_TOKEN;
-use conclave_tests::mesh::{Window, account_key};
+use conclave_tests::mesh::{Window, create_account_key};
 use conclave_tests::raw::RawClient;
 use conclave_types::Timestamp;
 use futures::future::try_join_all;
@@ -20,13 +20,13 @@ use tonic::Code;
 use crate::fixture::{Fixture, OpenWait, history, list, text};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_and_invites_allow_only_what_they_are_for_and_end_when_revoked() -> Result<()> {
+async fn keys_and_invites_grant_only_their_own_rights_and_stop_working_when_revoked() -> Result<()> {
     let fixture = Fixture::start().await?;
     run_checks!(
         &fixture,
         [
             guest_key_and_mesh_key_read_nothing_over_grpc,
-            guest_revoked_on_another_gateway_loses_calls_wait_and_claim,
+            revoking_a_guest_on_another_gateway_ends_its_access_open_wait_and_task_claim,
             account_token_revoked_during_a_wait_ends_the_wait,
             guest_who_names_another_agent_gets_403,
             invite_redeemed_by_eight_at_once_makes_one_key,
@@ -75,7 +75,7 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
     Ok(())
 }
 
-async fn guest_revoked_on_another_gateway_loses_calls_wait_and_claim(fixture: &Fixture) -> Result<()> {
+async fn revoking_a_guest_on_another_gateway_ends_its_access_open_wait_and_task_claim(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("revoked", ["alice"]).await?;
     let joined = join(fixture, "revoked", "designer").await?;
     let guest = fixture.on_second_gateway(&Window::new(&fixture.cluster.address(), text(&joined["key"])?));
@@ -101,7 +101,7 @@ async fn guest_revoked_on_another_gateway_loses_calls_wait_and_claim(fixture: &F
 }
 
 async fn account_token_revoked_during_a_wait_ends_the_wait(fixture: &Fixture) -> Result<()> {
-    let token = account_key(&fixture.cluster, "leaver").await;
+    let token = create_account_key(&fixture.cluster, "leaver").await;
     let alice = Window::of_agent(&fixture.cluster.address(), &token, "leaving", "alice");
     Window::new(&fixture.cluster.address(), &token).create_meshwork("leaving", &["alice"]).await?;
     let alice = fixture.on_second_gateway(&alice);

@@ -42,19 +42,19 @@ async fn broadcast_reaches_200_agents_and_the_next_agent_is_refused(fixture: &Fi
         let agent = fixture.owner.get(&format!("/meshworks/largest/agents/{name}")).await?.expect_status(200)?;
         ensure!(agent["unread"] == 1, "{name} has {} unread messages", agent["unread"]);
     }
-    small_answer(&alice, "status", json!({})).await.map(drop)
+    call_and_check_answer_size(&alice, "status", json!({})).await.map(drop)
 }
 
 async fn answers_with_the_longest_messages_stay_below_64_kib(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("long-messages", ["alice", "bob"]).await?;
     let mut sent = Vec::new();
-    for text in texts_of(32 << 10) {
+    for text in texts_with_byte_length(32 << 10) {
         sent.push(send(&alice, "bob", &text).await?["id"].clone());
     }
     let mut given = Vec::new();
     let mut after = json!(0);
     while given.len() < sent.len() {
-        let answer = small_answer(&bob, "wait", json!({"after": after, "seconds": 0})).await?;
+        let answer = call_and_check_answer_size(&bob, "wait", json!({"after": after, "seconds": 0})).await?;
         let messages = list(&answer["messages"]);
         ensure!(!messages.is_empty(), "only {given:?} of {sent:?} came");
         given.extend(messages.iter().map(|message| message["id"].clone()));
@@ -63,7 +63,7 @@ async fn answers_with_the_longest_messages_stay_below_64_kib(fixture: &Fixture) 
     }
     ensure!(given == sent, "{given:?} came instead of {sent:?}");
 
-    let page = small_answer(&bob, "read", json!({"limit": 100})).await?;
+    let page = call_and_check_answer_size(&bob, "read", json!({"limit": 100})).await?;
     ensure!(!list(&page["messages"]).is_empty() && page.get("before").is_some(), "`read` gives no way to go on");
     ensure!(history(&bob).await?.len() == sent.len(), "the pages of `read` leave out a message");
     Ok(())
@@ -71,24 +71,24 @@ async fn answers_with_the_longest_messages_stay_below_64_kib(fixture: &Fixture) 
 
 async fn answers_with_the_longest_notes_and_tasks_stay_below_64_kib(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("long-notes", ["alice"]).await?;
-    let notes = [texts_of(10_240), texts_of(10_240)].concat();
+    let notes = [texts_with_byte_length(10_240), texts_with_byte_length(10_240)].concat();
     for (number, note) in notes.iter().enumerate() {
         let key = format!("note-{number}");
         alice.call("remember", json!({"key": key, "value": note})).await?;
-        let recalled = small_answer(&alice, "recall", json!({"key": key})).await?;
+        let recalled = call_and_check_answer_size(&alice, "recall", json!({"key": key})).await?;
         ensure!(recalled["value"] == *note, "{key} has changed");
     }
-    let recalled = small_answer(&alice, "recall", json!({})).await?;
+    let recalled = call_and_check_answer_size(&alice, "recall", json!({})).await?;
     let shown = recalled["memories"].as_object().context("no memories")?.len();
     ensure!(shown + list(&recalled["omitted"]).len() == notes.len(), "notes are neither shown nor named as omitted");
 
-    for (detail, report) in texts_of(16 << 10).into_iter().zip(texts_of(4 << 10)) {
-        let added = small_answer(&alice, "add_task", json!({"title": "long", "detail": detail})).await?;
+    for (detail, report) in texts_with_byte_length(16 << 10).into_iter().zip(texts_with_byte_length(4 << 10)) {
+        let added = call_and_check_answer_size(&alice, "add_task", json!({"title": "long", "detail": detail})).await?;
         let id = &added["task"]["id"];
-        small_answer(&alice, "claim_task", json!({"task": id})).await?;
-        small_answer(&alice, "done", json!({"task": id, "report": report, "state": "working"})).await?;
+        call_and_check_answer_size(&alice, "claim_task", json!({"task": id})).await?;
+        call_and_check_answer_size(&alice, "done", json!({"task": id, "report": report, "state": "working"})).await?;
     }
-    let tasks = small_answer(&alice, "tasks", json!({})).await?;
+    let tasks = call_and_check_answer_size(&alice, "tasks", json!({})).await?;
     ensure!(!list(&tasks["tasks"]).is_empty(), "no task is listed");
     Ok(())
 }
@@ -114,12 +114,12 @@ async fn full_inbox_refuses_messages_and_history_keeps_the_newest(fixture: &Fixt
 
 /// Returns five texts of about `bytes` bytes each. Two consist of plain ASCII letters. The other three contain
 /// characters that need a JSON escape or several UTF-8 bytes.
-fn texts_of(bytes: usize) -> Vec<String> {
+fn texts_with_byte_length(bytes: usize) -> Vec<String> {
     ["x", "y", "\"x", "ü", "🙂"].map(|character| character.repeat(bytes / character.len())).to_vec()
 }
 
 /// Calls a tool, and checks the size of the text that the editor gives to the model.
-async fn small_answer(window: &Window, tool: &str, arguments: Value) -> Result<Value> {
+async fn call_and_check_answer_size(window: &Window, tool: &str, arguments: Value) -> Result<Value> {
     let mut response = window.raw_call(tool, arguments).await?.expect_status(200)?;
     let shown = text(&response["result"]["content"][0]["text"])?;
     ensure!(response["result"]["isError"] != true, "{tool} was refused: {shown:.500}");

@@ -15,18 +15,20 @@ async fn call_that_is_sent_again_has_one_effect() -> Result<()> {
     run_checks!(
         &fixture,
         [
-            same_words_are_one_message_until_the_agent_sends_or_is_given_another,
-            same_words_are_one_task,
-            same_key_on_both_gateways_at_once_is_one_message,
+            repeated_text_is_a_duplicate_until_the_agent_sends_or_receives_another_message,
+            adding_the_same_task_twice_creates_one_task,
+            concurrent_sends_with_one_idempotency_key_on_two_gateways_store_one_message,
             send_cut_off_by_a_dying_editor_and_repeated_arrives_once,
             message_that_two_gateways_deliver_over_a_link_arrives_once,
-            repeated_call_header_claims_one_task,
-            repeated_call_header_does_not_undo_a_later_write,
+            claim_repeated_with_the_same_call_id_header_returns_the_same_task,
+            retry_with_the_same_call_id_does_not_undo_a_later_write,
         ]
     )
 }
 
-async fn same_words_are_one_message_until_the_agent_sends_or_is_given_another(fixture: &Fixture) -> Result<()> {
+async fn repeated_text_is_a_duplicate_until_the_agent_sends_or_receives_another_message(
+    fixture: &Fixture,
+) -> Result<()> {
     let [alice, bob] = fixture.team("same-words", ["alice", "bob"]).await?;
     let first = send(&alice, "bob", "yes").await?;
     let second = send(&fixture.on_second_gateway(&alice), "bob", "yes").await?;
@@ -41,7 +43,7 @@ async fn same_words_are_one_message_until_the_agent_sends_or_is_given_another(fi
     expect_messages(&bob, &["yes", "yes", "no", "yes"]).await
 }
 
-async fn same_words_are_one_task(fixture: &Fixture) -> Result<()> {
+async fn adding_the_same_task_twice_creates_one_task(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("same-task", ["alice"]).await?;
     let first = alice.call("add_task", json!({"title": "test"})).await?;
     let second = fixture.on_second_gateway(&alice).call("add_task", json!({"title": "test"})).await?;
@@ -51,7 +53,7 @@ async fn same_words_are_one_task(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn same_key_on_both_gateways_at_once_is_one_message(fixture: &Fixture) -> Result<()> {
+async fn concurrent_sends_with_one_idempotency_key_on_two_gateways_store_one_message(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("same-key", ["alice", "bob"]).await?;
     let windows = [fixture.on_second_gateway(&alice), alice];
     let message = json!({"to": "bob", "text": "deploy", "key": "k"});
@@ -96,7 +98,7 @@ async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fi
     Ok(())
 }
 
-async fn repeated_call_header_claims_one_task(fixture: &Fixture) -> Result<()> {
+async fn claim_repeated_with_the_same_call_id_header_returns_the_same_task(fixture: &Fixture) -> Result<()> {
     let [alice] = fixture.team("repeated-claim", ["alice"]).await?;
     for title in ["first", "second"] {
         alice.call("add_task", json!({"title": title})).await?;
@@ -113,7 +115,7 @@ async fn repeated_call_header_claims_one_task(fixture: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn repeated_call_header_does_not_undo_a_later_write(fixture: &Fixture) -> Result<()> {
+async fn retry_with_the_same_call_id_does_not_undo_a_later_write(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("repeated-write", ["alice", "bob"]).await?;
     let call = alice.with_header("conclave-call", "call-1");
     let write = json!({"key": "plan", "value": "by alice"});

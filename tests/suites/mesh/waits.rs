@@ -8,10 +8,10 @@ use http::Method;
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::fixture::{AT_ONCE, Fixture, OpenWait, expect_messages, list, send, texts, until_status};
+use crate::fixture::{AT_ONCE, Fixture, OpenWait, expect_messages, list, send, texts, wait_for_agent_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_way_of_ending_a_wait_loses_a_message() -> Result<()> {
+async fn no_message_is_lost_however_a_wait_call_ends() -> Result<()> {
     let fixture = Fixture::start().await?;
     run_checks!(
         &fixture,
@@ -20,9 +20,9 @@ async fn no_way_of_ending_a_wait_loses_a_message() -> Result<()> {
             newer_wait_on_either_gateway_supersedes_the_older_one,
             take_over_ends_the_wait_of_the_other_window,
             editor_that_dies_during_a_wait_gets_its_messages_later,
-            message_given_twice_no_longer_ends_a_wait,
-            after_beyond_the_given_messages_confirms_nothing_unseen,
-            events_resume_after_a_revision_and_go_on_live,
+            message_delivered_twice_no_longer_ends_a_wait,
+            wait_does_not_confirm_messages_that_the_agent_has_not_received,
+            event_stream_resumes_after_a_revision_and_then_delivers_new_events,
         ]
     )
 }
@@ -31,13 +31,13 @@ async fn cancellation_through_another_gateway_ends_the_wait(fixture: &Fixture) -
     let [alice, bob] = fixture.team("cancelled", ["alice", "bob"]).await?;
     let bob = bob.with_protocol("2025-06-18");
     let wait = OpenWait::start(&bob, 77);
-    until_status(&bob, |status| status == "waiting").await?;
+    wait_for_agent_status(&bob, |status| status == "waiting").await?;
     let cancellation = json!({"requestId": 77});
     fixture.on_second_gateway(&bob).rpc(None, "notifications/cancelled", cancellation).await?.expect_status(202)?;
     // MCP does not specify whether a cancelled request gets an answer, so the test checks only that the HTTP response
     // ends.
     wait.end().await?;
-    until_status(&bob, |status| status != "waiting").await?;
+    wait_for_agent_status(&bob, |status| status != "waiting").await?;
     send(&alice, "bob", "still there?").await?;
     expect_messages(&bob, &["still there?"]).await
 }
@@ -72,7 +72,7 @@ async fn take_over_ends_the_wait_of_the_other_window(fixture: &Fixture) -> Resul
 async fn editor_that_dies_during_a_wait_gets_its_messages_later(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("dying", ["alice", "bob"]).await?;
     drop(OpenWait::begin(&bob).await?);
-    until_status(&bob, |status| status != "waiting").await?;
+    wait_for_agent_status(&bob, |status| status != "waiting").await?;
     // This time the editor dies while the answer is on its way.
     let wait = OpenWait::begin(&bob).await?;
     send(&alice, "bob", "never read").await?;
@@ -82,7 +82,7 @@ async fn editor_that_dies_during_a_wait_gets_its_messages_later(fixture: &Fixtur
     expect_messages(&restarted, &["never read"]).await
 }
 
-async fn message_given_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<()> {
+async fn message_delivered_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("spinning", ["alice", "bob"]).await?;
     send(&alice, "bob", "old").await?;
     OpenWait::start(&bob, 1).answer().await?;
@@ -100,7 +100,7 @@ async fn message_given_twice_no_longer_ends_a_wait(fixture: &Fixture) -> Result<
     Ok(())
 }
 
-async fn after_beyond_the_given_messages_confirms_nothing_unseen(fixture: &Fixture) -> Result<()> {
+async fn wait_does_not_confirm_messages_that_the_agent_has_not_received(fixture: &Fixture) -> Result<()> {
     let [alice, bob] = fixture.team("beyond", ["alice", "bob"]).await?;
     for text in ["one", "two"] {
         let unseen = send(&alice, "bob", text).await?["id"].clone();
@@ -111,7 +111,7 @@ async fn after_beyond_the_given_messages_confirms_nothing_unseen(fixture: &Fixtu
     Ok(())
 }
 
-async fn events_resume_after_a_revision_and_go_on_live(fixture: &Fixture) -> Result<()> {
+async fn event_stream_resumes_after_a_revision_and_then_delivers_new_events(fixture: &Fixture) -> Result<()> {
     let [alice, _] = fixture.team("events", ["alice", "bob"]).await?;
     let first = send(&alice, "bob", "already seen").await?;
     send(&alice, "bob", "missed meanwhile").await?;

@@ -1,7 +1,7 @@
 //! Checks that only one window at a time acts as an agent, on whichever gateway it calls.
 
 use anyhow::{Result, ensure};
-use conclave_tests::mesh::{Window, account_key};
+use conclave_tests::mesh::{Window, create_account_key};
 use serde_json::json;
 
 use crate::fixture::Fixture;
@@ -9,19 +9,19 @@ use crate::fixture::Fixture;
 const ELSEWHERE: &str = "agent_live_elsewhere";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_windows_never_act_as_one_agent() -> Result<()> {
+async fn two_editor_windows_never_act_as_the_same_agent_at_once() -> Result<()> {
     let fixture = Fixture::start().await?;
     run_checks!(
         &fixture,
         [
-            freed_window_cannot_take_its_agent_back_unasked,
-            repeated_take_over_does_not_undo_a_later_one,
+            window_released_by_the_owner_is_refused_until_it_calls_take_over,
+            resent_take_over_does_not_undo_a_later_take_over_by_another_window,
             nameless_windows_with_different_keys_are_different_windows,
         ]
     )
 }
 
-async fn freed_window_cannot_take_its_agent_back_unasked(fixture: &Fixture) -> Result<()> {
+async fn window_released_by_the_owner_is_refused_until_it_calls_take_over(fixture: &Fixture) -> Result<()> {
     let [old] = fixture.team("freed", ["alice"]).await?;
     old.call("status", json!({})).await?;
     fixture
@@ -37,7 +37,7 @@ async fn freed_window_cannot_take_its_agent_back_unasked(fixture: &Fixture) -> R
     new.refused("status", json!({}), ELSEWHERE).await.map(drop)
 }
 
-async fn repeated_take_over_does_not_undo_a_later_one(fixture: &Fixture) -> Result<()> {
+async fn resent_take_over_does_not_undo_a_later_take_over_by_another_window(fixture: &Fixture) -> Result<()> {
     let [first] = fixture.team("repeated", ["alice"]).await?;
     let second = fixture.on_second_gateway(&fixture.window("repeated", "alice"));
     let call = first.with_header("conclave-call", "answer-was-lost");
@@ -49,11 +49,14 @@ async fn repeated_take_over_does_not_undo_a_later_one(fixture: &Fixture) -> Resu
 }
 
 async fn nameless_windows_with_different_keys_are_different_windows(fixture: &Fixture) -> Result<()> {
-    let keys = [account_key(&fixture.cluster, "two-keys").await, account_key(&fixture.cluster, "two-keys").await];
+    let keys = [
+        create_account_key(&fixture.cluster, "two-keys").await,
+        create_account_key(&fixture.cluster, "two-keys").await,
+    ];
     ensure!(keys[0] != keys[1], "the account needs two different keys");
     let [first, second] = keys.map(|key| Window::new(&fixture.cluster.address(), &key).without_name());
     first.create_meshwork("nameless", &["alice"]).await?;
-    let [first, second] = [first, second].map(|window| window.with_slot("nameless", "alice"));
+    let [first, second] = [first, second].map(|window| window.acting_as_agent("nameless", "alice"));
     first.call("status", json!({})).await?;
     fixture.on_second_gateway(&first).call("status", json!({})).await?;
     second.refused("status", json!({}), ELSEWHERE).await.map(drop)

@@ -7,11 +7,11 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::bridge_process::{BridgeProcess, EDITOR_NAME, OLD_PROTOCOL};
-use crate::user::{User, assert_contains, cluster_and_owner, texts};
+use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
-async fn bridge_relays_every_version_and_outlives_no_editor() -> Result<()> {
-    let (cluster, owner) = cluster_and_owner().await?;
+async fn bridge_relays_every_mcp_version_and_exits_when_its_editor_ends() -> Result<()> {
+    let (cluster, owner) = start_cluster_with_account_owner().await?;
     every_version_lists_and_calls_tools(&owner).await?;
     second_bridge_is_refused_until_it_takes_over(&owner).await?;
     for (mesh, protocol) in [("old", OLD_PROTOCOL), ("new", NEWEST_PROTOCOL)] {
@@ -20,7 +20,7 @@ async fn bridge_relays_every_version_and_outlives_no_editor() -> Result<()> {
         killed_bridge_loses_no_message(&owner, &format!("kill-{mesh}"), protocol).await?;
     }
     bad_input_is_answered_and_the_bridge_goes_on(&owner).await?;
-    unusable_key_or_slot_is_explained_to_the_model(&owner).await?;
+    unusable_key_or_meshwork_is_explained_in_the_tool_result(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
@@ -92,7 +92,7 @@ async fn editor_that_ends_during_a_wait_frees_its_agent(
         owner.until_bob_waits(mesh).await?;
         match signal {
             None => bob.close().await?,
-            Some(signal) => assert_eq!(bob.end_by(signal).await?, Some(0)),
+            Some(signal) => assert_eq!(bob.end_with_signal(signal).await?, Some(0)),
         }
         assert_eq!(owner.bob(mesh).await?["status"], "offline", "{protocol}, {signal:?}");
     }
@@ -111,7 +111,7 @@ async fn killed_bridge_loses_no_message(owner: &User, mesh: &str, protocol: &'st
     bob.begin_call("wait", json!({})).await?;
     owner.until_bob_waits(mesh).await?;
     alice.call("send", json!({"to": "bob", "text": "before"})).await?;
-    assert_eq!(bob.end_by(Signal::KILL).await?, None);
+    assert_eq!(bob.end_with_signal(Signal::KILL).await?, None);
     alice.call("send", json!({"to": "bob", "text": "after"})).await?;
 
     let mut bob = BridgeProcess::of_bob(owner, mesh, protocol).await?;
@@ -140,7 +140,7 @@ async fn bad_input_is_answered_and_the_bridge_goes_on(owner: &User) -> Result<()
     bob.close().await
 }
 
-async fn unusable_key_or_slot_is_explained_to_the_model(owner: &User) -> Result<()> {
+async fn unusable_key_or_meshwork_is_explained_in_the_tool_result(owner: &User) -> Result<()> {
     let cases = [
         ("", "unauthorized", "CONCLAVE_MESH_KEY"),
         ("mc_wrong", "unauthorized", "wrong, expired or revoked"),

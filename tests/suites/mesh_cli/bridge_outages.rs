@@ -2,17 +2,17 @@
 
 use anyhow::Result;
 use conclave_tests::cluster::{Cluster, binary, free_address};
-use conclave_tests::mesh::{NEWEST_PROTOCOL, Window, wait_until_served};
+use conclave_tests::mesh::{NEWEST_PROTOCOL, Window, wait_until_gateway_lists_meshworks};
 use rustix::process::Signal;
 use serde_json::json;
 
 use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL, send_signal};
 use crate::relay::Relay;
-use crate::user::{User, assert_contains, cluster_and_owner, texts};
+use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
 async fn bridge_hides_gateway_restarts_and_lost_answers() -> Result<()> {
-    let (mut cluster, owner) = cluster_and_owner().await?;
+    let (mut cluster, owner) = start_cluster_with_account_owner().await?;
     waits_outlast_a_killed_and_a_stopped_gateway(&mut cluster, &owner).await?;
     send_to_a_dying_gateway_arrives_once(&mut cluster, &owner).await?;
     call_whose_answer_is_lost_is_repeated(&owner).await?;
@@ -36,7 +36,7 @@ async fn waits_outlast_a_killed_and_a_stopped_gateway(cluster: &mut Cluster, own
         owner.until_bob_waits(mesh).await?;
     }
     cluster.restart_gateway_with_binary(&binary()?).await?;
-    wait_until_served(&owner.address, &owner.key).await?;
+    wait_until_gateway_lists_meshworks(&owner.address, &owner.key).await?;
 
     for (mesh, mut bob, wait) in waits {
         let alice = Window::of_agent(&owner.address, &owner.key, mesh, "alice");
@@ -72,7 +72,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     let user = User::new(&relay.address, &owner.key)?;
     let mut bob = BridgeProcess::of_bob(&user, "lost", NEWEST_PROTOCOL).await?;
 
-    relay.cut_once_at("\"result\"");
+    relay.cut_connection_at_text("\"result\"");
     let sent = bob.call("send", json!({"to": "alice", "text": "once"})).await?;
     let requests = relay.take_requests();
     let call_ids: Vec<&str> = requests.lines().filter(|line| line.starts_with("conclave-call:")).collect();
@@ -82,7 +82,7 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     assert_eq!(heard["messages"][0]["id"], sent["id"]);
 
     alice.call("send", json!({"to": "bob", "text": "not lost"})).await?;
-    relay.cut_once_at("\"result\"");
+    relay.cut_connection_at_text("\"result\"");
     assert_eq!(texts(&bob.call("wait", json!({})).await?), ["not lost"]);
     // When the bridge repeats the `wait` call, it asks only for the rest of the default waiting time of 50 s.
     let requests = relay.take_requests();

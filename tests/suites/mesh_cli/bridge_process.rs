@@ -119,7 +119,7 @@ impl BridgeProcess {
     }
 
     /// Sends a signal while the input stays open, and returns the exit code, if the bridge exited by itself.
-    pub async fn end_by(mut self, signal: Signal) -> Result<Option<i32>> {
+    pub async fn end_with_signal(mut self, signal: Signal) -> Result<Option<i32>> {
         send_signal(self.child.id(), signal)?;
         Ok(timeout(WITHIN, self.child.wait()).await.context("the bridge does not end")??.code())
     }

@@ -8,21 +8,21 @@ use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
 use serde_json::{Value, json};
 
 use crate::bridge_process::{BridgeProcess, EDITOR_NAME};
-use crate::user::{User, assert_contains, cluster_and_owner, finish};
+use crate::user::{User, assert_contains, finish, start_cluster_with_account_owner};
 
 #[tokio::test]
-async fn run_doctor_hook_and_headers_work_with_an_editor() -> Result<()> {
-    let (cluster, owner) = cluster_and_owner().await?;
+async fn commands_run_doctor_hook_and_headers_work_with_an_editor() -> Result<()> {
+    let (cluster, owner) = start_cluster_with_account_owner().await?;
     let new_machine = || User::new(&owner.address, &owner.key);
-    run_starts_the_editor_unless_the_agent_is_live(&new_machine()?).await?;
+    run_command_starts_the_editor_unless_the_agent_is_live(&new_machine()?).await?;
     doctor_reports_a_broken_file_and_a_wrong_key(new_machine()?).await?;
     hook_blocks_once_for_unread_messages_and_never_for_errors(new_machine()?).await?;
-    headers_name_one_window_for_each_editor_process(&owner).await?;
+    headers_command_prints_one_stable_window_id_per_editor_process(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
     Ok(())
 }
 
-async fn run_starts_the_editor_unless_the_agent_is_live(user: &User) -> Result<()> {
+async fn run_command_starts_the_editor_unless_the_agent_is_live(user: &User) -> Result<()> {
     user.create_team("launch").await?;
     let editor = user.programs().join("claude");
     std::fs::write(&editor, "#!/bin/sh\n{ pwd; echo \"$@\"; } > \"$HOME/started\"\n")?;
@@ -93,7 +93,7 @@ async fn hook(user: &User, input: &str) -> Result<String> {
     Ok(outcome.stdout)
 }
 
-async fn headers_name_one_window_for_each_editor_process(user: &User) -> Result<()> {
+async fn headers_command_prints_one_stable_window_id_per_editor_process(user: &User) -> Result<()> {
     user.create_team("direct").await?;
     // `mesh headers` takes its nearest ancestor process that is not a shell for the editor. Normally that is this test
     // process. A shell started through a link with another name counts as a second editor.

@@ -10,7 +10,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::process::Child;
 
 use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL};
-use crate::user::{User, cluster_and_owner, finish};
+use crate::user::{User, finish, start_cluster_with_account_owner};
 
 const BUS: &str = "/usr/bin/dbus-daemon";
 const SEND: &str = "/usr/bin/dbus-send";
@@ -27,7 +27,7 @@ async fn keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file() -> R
         report_skipped("keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file", &reason);
         return Ok(());
     }
-    let (_cluster, owner) = cluster_and_owner().await?;
+    let (_cluster, owner) = start_cluster_with_account_owner().await?;
     owner.create_team("kept").await?;
     let user = User::new(&owner.address, "")?;
     let _daemons = start_keychain(&user).await?;
@@ -35,7 +35,7 @@ async fn keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file() -> R
     let login = finish(user.mesh(&["login"])?, &format!("{}\n", owner.key)).await?;
     ensure!(login.code == Some(0), "{login:?}");
     ensure!(user.run(&["projects"]).await?.contains("kept"));
-    ensure!(account_of_bridge(&user).await? == "owner");
+    ensure!(key_kind_used_by_bridge(&user).await? == "owner");
     let mut grep = user.command("/usr/bin/grep");
     grep.args(["-rlF", &owner.key, "."]);
     let grep = finish(grep, "").await?;
@@ -46,13 +46,13 @@ async fn keys_from_login_and_join_are_kept_in_the_keychain_and_in_no_file() -> R
     user.run(&["logout"]).await?;
     ensure!(user.try_run(&["projects"]).await?.code == Some(1), "the key still works after logout");
     user.run(&["join", url]).await?;
-    ensure!(account_of_bridge(&user).await? == "guest");
+    ensure!(key_kind_used_by_bridge(&user).await? == "guest");
     Ok(())
 }
 
 /// Starts the bridge (local MCP server) of the agent bob without giving it a key. Returns the account kind, `owner` or
 /// `guest`, of the key that the bridge finds.
-async fn account_of_bridge(user: &User) -> Result<serde_json::Value> {
+async fn key_kind_used_by_bridge(user: &User) -> Result<serde_json::Value> {
     let mut bridge = BridgeProcess::of_bob(user, "kept", OLD_PROTOCOL).await?;
     let account = bridge.call("whoami", json!({})).await?["account"].take();
     bridge.close().await?;
@@ -66,18 +66,19 @@ async fn start_keychain(user: &User) -> Result<[Child; 2]> {
     std::fs::write(&configuration, BUS_CONFIGURATION.replace("HOME", &user.home().to_string_lossy()))?;
     let mut bus = user.command(BUS);
     let bus = bus.arg("--nofork").arg("--config-file").arg(configuration).stderr(Stdio::null()).spawn()?;
-    until_answered(user, "org.freedesktop.DBus", "/", &["org.freedesktop.DBus.GetId"]).await?;
+    retry_dbus_call_until_answered(user, "org.freedesktop.DBus", "/", &["org.freedesktop.DBus.GetId"]).await?;
 
     let mut keyring = user.command(KEYRING);
     keyring.args(["--foreground", "--unlock", "--components=secrets"]);
     let mut keyring = keyring.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
     keyring.stdin.take().context("no standard input")?.write_all(b"password").await?;
     let call = ["org.freedesktop.DBus.Properties.Get", "string:org.freedesktop.Secret.Collection", "string:Locked"];
-    until_answered(user, "org.freedesktop.secrets", "/org/freedesktop/secrets/aliases/default", &call).await?;
+    retry_dbus_call_until_answered(user, "org.freedesktop.secrets", "/org/freedesktop/secrets/aliases/default", &call)
+        .await?;
     Ok([keyring, bus])
 }
 
-async fn until_answered(user: &User, service: &str, path: &str, call: &[&str]) -> Result<()> {
+async fn retry_dbus_call_until_answered(user: &User, service: &str, path: &str, call: &[&str]) -> Result<()> {
     eventually(service, || async {
         let mut command = user.command(SEND);
         command.args(["--session", "--print-reply", &format!("--dest={service}"), path]).args(call);

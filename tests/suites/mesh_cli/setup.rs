@@ -7,7 +7,7 @@ use conclave_tests::cluster::binary;
 use serde_json::json;
 
 use crate::bridge_process::{BridgeProcess, OLD_PROTOCOL};
-use crate::user::{User, cluster_and_owner};
+use crate::user::{User, start_cluster_with_account_owner};
 
 const JSON_CONFIGURATION: &str = r#"// The user's first comment.
 {
@@ -48,8 +48,8 @@ const EDITORS: [(&str, &str, &str); 7] = [
 
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "the table is the result that a reader of the test's output looks for")]
-async fn setup_keeps_other_entries_and_remove_restores_the_bytes_for_every_editor() -> Result<()> {
-    let (_cluster, owner) = cluster_and_owner().await?;
+async fn setup_keeps_other_config_entries_and_remove_restores_the_original_file_for_every_editor() -> Result<()> {
+    let (_cluster, owner) = start_cluster_with_account_owner().await?;
     let mut table = vec![format!("{:<15} {:<45} {:<5} result", "editor", "file", "hold")];
     let mut failures = 0;
     for (editor, file, hold) in EDITORS {
@@ -92,7 +92,7 @@ async fn set_up_and_remove(owner: &User, editor: &str, file: &str, hold: &str) -
     user.run(&setup).await?;
     ensure!(std::fs::read_to_string(&path)? == written, "a second setup changed the file");
 
-    let (program, arguments) = written_command(&written)?;
+    let (program, arguments) = parse_bridge_command(&written)?;
     ensure!(Path::new(&program).canonicalize()? == binary()?.canonicalize()?, "the program is {program}");
     ensure!(arguments == ["mesh", "serve", &slot, "--hold", hold, "--address", &user.address], "{arguments:?}");
     let mut command = user.command(program);
@@ -129,7 +129,7 @@ fn write_file(user: &User, file: &str, content: &str) -> Result<PathBuf> {
 
 /// Returns the program and the arguments with which an editor's configuration file starts the bridge. JSON and TOML
 /// write strings and lists alike, so the same search serves both.
-fn written_command(configuration: &str) -> Result<(String, Vec<String>)> {
+fn parse_bridge_command(configuration: &str) -> Result<(String, Vec<String>)> {
     let serve = configuration.find("\"serve\"").context("no entry of the bridge")?;
     let start = configuration[..serve].rfind('[').context("no list of arguments")?;
     let end = serve + configuration[serve..].find(']').context("no list of arguments")?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::{Cluster, binary};
-use conclave_tests::mesh::{Window, account_key};
+use conclave_tests::mesh::{Window, create_account_key};
 use conclave_workload::patience::eventually;
 use serde_json::Value;
 use tempfile::TempDir;
@@ -19,9 +19,9 @@ use tokio::time::timeout;
 pub const WITHIN: Duration = Duration::from_secs(45);
 
 /// Starts a cluster with one host, and returns it with the owner of an account.
-pub async fn cluster_and_owner() -> Result<(Cluster, User)> {
+pub async fn start_cluster_with_account_owner() -> Result<(Cluster, User)> {
     let cluster = Cluster::start(1, 1).await?;
-    let owner = User::new(&cluster.address(), &account_key(&cluster, "olivia").await)?;
+    let owner = User::new(&cluster.address(), &create_account_key(&cluster, "olivia").await)?;
     Ok((cluster, owner))
 }
 

@@ -6,13 +6,13 @@ use conclave_tests::mesh::{NEWEST_PROTOCOL, Window};
 use serde_json::{Value, json};
 
 use crate::bridge_process::BridgeProcess;
-use crate::user::{User, assert_contains, cluster_and_owner, texts};
+use crate::user::{User, assert_contains, start_cluster_with_account_owner, texts};
 
 #[tokio::test]
 async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()> {
-    let (cluster, owner) = cluster_and_owner().await?;
-    send_and_read_make_no_window_live_and_confirm_nothing(&owner).await?;
-    board_projects_and_status_show_the_team(&owner).await?;
+    let (cluster, owner) = start_cluster_with_account_owner().await?;
+    cli_send_and_read_neither_mark_an_agent_live_nor_confirm_messages(&owner).await?;
+    board_projects_and_status_commands_show_the_team(&owner).await?;
     guest_works_until_the_owner_revokes_the_key(&owner).await?;
     revoked_invite_cannot_be_used(&owner).await?;
     assert_eq!(cluster.panics(), Vec::<String>::new());
@@ -20,7 +20,7 @@ async fn owner_and_guest_manage_a_meshwork_from_the_command_line() -> Result<()>
 }
 
 #[tokio::test]
-async fn mistyped_verb_is_answered_with_the_nearest_and_exit_code_2() -> Result<()> {
+async fn mistyped_subcommand_exits_with_2_and_suggests_the_closest_name() -> Result<()> {
     // No request is sent, so the address needs no server.
     let user = User::new(&format!("http://{}", free_address()?), "")?;
     for (typed, meant) in [("bord", "board"), ("stauts", "status"), ("revoke-memebr", "revoke-member")] {
@@ -34,29 +34,32 @@ async fn mistyped_verb_is_answered_with_the_nearest_and_exit_code_2() -> Result<
     Ok(())
 }
 
-async fn send_and_read_make_no_window_live_and_confirm_nothing(owner: &User) -> Result<()> {
+async fn cli_send_and_read_neither_mark_an_agent_live_nor_confirm_messages(owner: &User) -> Result<()> {
     owner.create_team("letters").await?;
     assert_contains(&owner.run(&["send", "letters", "alice:bob", "by hand"]).await?, &["to bob", "Offline"]);
     assert_contains(&owner.run(&["read", "letters", "bob"]).await?, &["alice -> bob", "by hand"]);
-    assert_eq!(as_json(owner, &["read", "letters", "alice"]).await?[0]["text"], "by hand");
-    assert_eq!(as_json(owner, &["status"]).await?["live"], json!([]));
+    assert_eq!(run_with_json_output(owner, &["read", "letters", "alice"]).await?[0]["text"], "by hand");
+    assert_eq!(run_with_json_output(owner, &["status"]).await?["live"], json!([]));
 
     let heard = Window::of_agent(&owner.address, &owner.key, "letters", "bob").call("wait", json!({})).await?;
     assert_eq!(texts(&heard), ["by hand"]);
     assert_ne!(heard["messages"][0]["again"], true);
-    assert_contains(&error_of(owner, &["send", "letters", "alice:bobb", "text"]).await?, &["Did you mean bob?"]);
+    assert_contains(
+        &stderr_of_failing_command(owner, &["send", "letters", "alice:bobb", "text"]).await?,
+        &["Did you mean bob?"],
+    );
     Ok(())
 }
 
-async fn board_projects_and_status_show_the_team(owner: &User) -> Result<()> {
+async fn board_projects_and_status_commands_show_the_team(owner: &User) -> Result<()> {
     let alice = owner.create_team("shop").await?.with_header("conclave-client", "editor-of-alice");
     alice.call("add_task", json!({"title": "paint the door"})).await?;
     alice.call("done", json!({"report": "bought paint"})).await?;
 
     let board = owner.run(&["board", "shop"]).await?;
     assert_contains(&board, &["alice", "working", "bought paint", "bob", "offline", "t1", "paint the door"]);
-    assert_eq!(as_json(owner, &["board", "shop"]).await?["tasks"][0]["state"], "open");
-    assert_contains(&error_of(owner, &["board", "shopp"]).await?, &["Did you mean shop?"]);
+    assert_eq!(run_with_json_output(owner, &["board", "shop"]).await?["tasks"][0]["state"], "open");
+    assert_contains(&stderr_of_failing_command(owner, &["board", "shopp"]).await?, &["Did you mean shop?"]);
     for verb in ["projects", "list", "ls"] {
         assert_contains(&owner.run(&[verb]).await?, &["shop", "alice, bob"]);
     }
@@ -73,49 +76,49 @@ async fn guest_works_until_the_owner_revokes_the_key(owner: &User) -> Result<()>
 
     let mut guest = User::new(&owner.address, "")?;
     // Without a keychain, `join` without `--print-key` must fail before it uses up the invite.
-    assert_contains(&error_of(&guest, &["join", url]).await?, &["--print-key"]);
+    assert_contains(&stderr_of_failing_command(&guest, &["join", url]).await?, &["--print-key"]);
     let key = guest.run(&["join", url, "--display-name", "Gus", "--print-key"]).await?;
-    error_of(&guest, &["join", url, "--print-key"]).await?;
+    stderr_of_failing_command(&guest, &["join", url, "--print-key"]).await?;
     guest.key = key.trim().to_owned();
     let remembered = std::fs::read_to_string(guest.home().join(".config/conclave/mesh.json"))?;
     assert!(remembered.contains("party") && !remembered.contains(&guest.key));
 
     assert_contains(&guest.run(&["status"]).await?, &["guest", "party/bob"]);
     guest.run(&["send", "party", "bob:alice", "hello"]).await?;
-    error_of(&guest, &["send", "party", "alice:bob", "forged"]).await?;
-    error_of(&guest, &["invite", "party", "alice"]).await?;
+    stderr_of_failing_command(&guest, &["send", "party", "alice:bob", "forged"]).await?;
+    stderr_of_failing_command(&guest, &["invite", "party", "alice"]).await?;
 
     let mut bob = BridgeProcess::of_bob(&guest, "party", NEWEST_PROTOCOL).await?;
     let wait = bob.begin_call("wait", json!({})).await?;
     owner.until_bob_waits("party").await?;
     assert_contains(&owner.run(&["members", "party"]).await?, &["Gus", "bob"]);
-    let members = as_json(owner, &["members", "party"]).await?;
+    let members = run_with_json_output(owner, &["members", "party"]).await?;
     owner.run(&["revoke-member", "party", members[0]["id"].as_str().context("no id of a member")?]).await?;
 
     assert_eq!(bob.answer(wait).await?["error"], "revoked");
     let refusal = bob.call("status", json!({})).await?;
     assert_eq!(refusal["error"], "unauthorized", "{refusal}");
-    assert_contains(&error_of(&guest, &["status"]).await?, &["a new invite"]);
+    assert_contains(&stderr_of_failing_command(&guest, &["status"]).await?, &["a new invite"]);
     bob.close().await
 }
 
 async fn revoked_invite_cannot_be_used(owner: &User) -> Result<()> {
     owner.create_team("closed").await?;
-    let invite = as_json(owner, &["invite", "closed", "bob"]).await?;
+    let invite = run_with_json_output(owner, &["invite", "closed", "bob"]).await?;
     owner.run(&["revoke-invite", invite["id"].as_str().context("no id of the invite")?]).await?;
-    assert_eq!(as_json(owner, &["invites", "closed"]).await?[0]["state"], "revoked");
+    assert_eq!(run_with_json_output(owner, &["invites", "closed"]).await?[0]["state"], "revoked");
     let secret = invite["invite"].as_str().context("no invite")?;
-    let error = error_of(&User::new(&owner.address, "")?, &["join", secret, "--print-key"]).await?;
+    let error = stderr_of_failing_command(&User::new(&owner.address, "")?, &["join", secret, "--print-key"]).await?;
     assert_contains(&error, &["revoked"]);
     Ok(())
 }
 
-async fn as_json(user: &User, arguments: &[&str]) -> Result<Value> {
+async fn run_with_json_output(user: &User, arguments: &[&str]) -> Result<Value> {
     Ok(serde_json::from_str(&user.run(&[arguments, &["--output", "json"][..]].concat()).await?)?)
 }
 
 /// Runs a subcommand that must fail with exit code 1, and returns its standard error.
-async fn error_of(user: &User, arguments: &[&str]) -> Result<String> {
+async fn stderr_of_failing_command(user: &User, arguments: &[&str]) -> Result<String> {
     let outcome = user.try_run(arguments).await?;
     assert_eq!(outcome.code, Some(1), "{}: {outcome:?}", arguments[0]);
     Ok(outcome.stderr)

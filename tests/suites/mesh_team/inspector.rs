@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::binary;
-use conclave_tests::mesh::{Window, account_key};
+use conclave_tests::mesh::{Window, create_account_key};
 use conclave_tests::node::report_skipped;
 use futures::future::try_join_all;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ async fn inspector_lists_and_calls_tools_over_http_and_through_the_bridge() {
         Err(lack) => return report_skipped("inspector_lists_and_calls_tools_over_http_and_through_the_bridge", &lack),
     };
     with_cluster(1, DEFAULT_CLAIM_TTL, async |cluster| {
-        let key = account_key(cluster, "owner").await;
+        let key = create_account_key(cluster, "owner").await;
         let address = cluster.address();
         let home = cluster.folder();
         for transport in [Transport::Http, Transport::Bridge] {

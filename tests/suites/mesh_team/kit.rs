@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use anyhow::{Context, Result, ensure};
-use conclave_tests::mesh::account_key;
+use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
 use futures::future::try_join_all;
 
@@ -30,7 +30,7 @@ async fn acceptance_kit_passes_with_the_newest_protocol_and_with_2025_06_18() {
         Err(lack) => return report_skipped(test, &lack),
     };
     with_cluster(4, DEFAULT_CLAIM_TTL, async |cluster| {
-        let keys = [account_key(cluster, "first").await, account_key(cluster, "second").await];
+        let keys = [create_account_key(cluster, "first").await, create_account_key(cluster, "second").await];
         let url = format!("{}/mcp", cluster.address());
         let outputs = try_join_all(PROTOCOLS.map(|protocol| run(&python, &kit, &url, &keys, protocol))).await?;
         let mut failures = Vec::new();

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use conclave_tests::cluster::Cluster;
-use conclave_tests::mesh::account_key;
+use conclave_tests::mesh::create_account_key;
 use conclave_tests::node::report_skipped;
 use conclave_tests::{promise, status};
 use conclave_workload::patience::eventually;
@@ -80,14 +80,16 @@ async fn three_agents_finish_30_tasks_once_each_despite_kills_and_suspensions() 
     // With one shard, one host leads all rooms, including the room that stores the team of agents.
     with_cluster(1, CLAIM_TTL, async |cluster| {
         let mut team = Team::start(cluster, &python).await?;
-        team.run().await.with_context(|| format!("{}\n{}", team.agents.last_entries(), team.gateways.last_lines()))
+        team.run()
+            .await
+            .with_context(|| format!("{}\n{}", team.agents.format_last_journal_entries(), team.gateways.last_lines()))
     })
     .await;
 }
 
 impl<'a> Team<'a> {
     async fn start(cluster: &'a mut Cluster, python: &Path) -> Result<Team<'a>> {
-        let key = account_key(cluster, "owner").await;
+        let key = create_account_key(cluster, "owner").await;
         let planner = Planner::create_meshwork(&cluster.address(), &key).await?;
         let gateways = Gateways::start(cluster, &key).await?;
         let agents = Agents::start(python, gateways.addresses(), &key, cluster.folder())?;
@@ -123,7 +125,7 @@ impl<'a> Team<'a> {
         let follower = (leader + 1) % self.cluster.hosts();
         self.agents.begin_round();
         if round.suspends {
-            self.agents.suspend_next_holder()?;
+            self.agents.suspend_next_task_holder()?;
         }
         let mut tasks = self.planner.add_tasks(TASKS_BEFORE_KILLS).await?;
         let gateway = self.agents.wait_for_call(round.during_call, &tasks).await?;

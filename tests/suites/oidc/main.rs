@@ -45,7 +45,7 @@ async fn provider_tokens_get_the_rights_of_their_rule_until_they_are_revoked() -
         token_with_wrong_claims_is_refused(fixture).await.context("wrong claims")?;
         token_without_an_asymmetric_signature_is_refused(fixture).await.context("wrong algorithm")?;
         new_key_is_accepted_and_the_replaced_key_is_refused(fixture).await.context("key rotation")?;
-        outage_affects_only_tokens_of_unknown_keys(fixture).await.context("outage")?;
+        outage_affects_only_uncached_keys(fixture).await.context("outage")?;
         revoking_a_token_ends_only_that_token(fixture).await.context("token revocation")?;
         revoked_participant_is_refused_until_restored(fixture).await.context("participant revocation")?;
         deleting_the_provider_ends_an_open_stream(fixture).await.context("provider deletion")
@@ -122,7 +122,7 @@ async fn new_key_is_accepted_and_the_replaced_key_is_refused(fixture: &mut Fixtu
     Ok(())
 }
 
-async fn outage_affects_only_tokens_of_unknown_keys(fixture: &mut Fixture) -> Result<()> {
+async fn outage_affects_only_uncached_keys(fixture: &mut Fixture) -> Result<()> {
     fixture.provider.run(json!({"command": "beginOutage"})).await?;
     fixture.provider.run(json!({"command": "rotateKey"})).await?;
     let with_unknown_key = fixture.staff_token("ES256", "ada").await?;

@@ -26,13 +26,13 @@ const PARAGRAPH: &str = "This paragraph was typed below a picture of 5 MB.";
 async fn the_page_says_why_an_edit_is_not_saved() {
     let Some(kit) = kit("the_page_says_why_an_edit_is_not_saved") else { return };
     with_cluster(|cluster| async move {
-        let test = check_page_explains_edit_refused_by_full_document(&kit, cluster);
+        let test = check_full_document_error_shown(&kit, cluster);
         timeout(TEST_WITHIN, test).await.context("the test took too long")?
     })
     .await;
 }
 
-async fn check_page_explains_edit_refused_by_full_document(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
+async fn check_full_document_error_shown(kit: &Kit, cluster: Arc<Mutex<Cluster>>) -> Result<()> {
     let (client, token, address) = {
         let cluster = cluster.lock().await;
         (cluster.client_with_room("program", ROOM).await?, cluster.token("page").await?, cluster.address())

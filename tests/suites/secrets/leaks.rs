@@ -57,32 +57,34 @@ async fn secret_survives_a_restart_and_appears_in_no_file_log_metric_or_event() 
     assert_eq!(admin.refusal("room secrets get lab password")?, "SCOPE_MISSING");
     assert_eq!(admin.refusal("room keys create lab --name admin --scope secrets")?, "SCOPE_MISSING");
 
-    save_views(&cluster, &owner, "before").await?;
+    save_command_output_and_metrics(&cluster, &owner, "before").await?;
     cluster.kill_hosts(&HOSTS)?;
     HOSTS.into_iter().try_for_each(|host| cluster.start_host(host))?;
     let bot = operator.with("CONCLAVE_TOKEN", &room_key);
     assert_eq!(bot.run_until_success("room secrets get lab password").await?, SECRET_MARKER);
-    save_views(&cluster, &owner, "after").await?;
+    save_command_output_and_metrics(&cluster, &owner, "after").await?;
     // Kill the hosts before searching their folders, because a running host could delete a file during the search.
     cluster.kill_hosts(&HOSTS)?;
 
     let folder = cluster.folder();
-    let with_state = places_with(folder, &encodings(STATE_MARKER.as_bytes()))?;
+    let with_state = folder_entries_containing_patterns(folder, &encodings(STATE_MARKER.as_bytes()))?;
     assert!(["host-0", "host-1", "host-2"].iter().any(|data| with_state.contains(*data)), "{with_state:?}");
     assert!(["after-watch", "after-state", "after-history"].iter().all(|view| with_state.contains(*view)));
-    assert!(places_with(folder, &encodings(MESSAGE_MARKER.as_bytes()))?.contains("after-messages"));
+    assert!(
+        folder_entries_containing_patterns(folder, &encodings(MESSAGE_MARKER.as_bytes()))?.contains("after-messages")
+    );
     assert!(cluster.host_log(0).contains("DEBUG"));
 
-    assert_eq!(places_with(folder, &encodings(SECRET_MARKER.as_bytes()))?, BTreeSet::new());
+    assert_eq!(folder_entries_containing_patterns(folder, &encodings(SECRET_MARKER.as_bytes()))?, BTreeSet::new());
     for (kind, key) in [("API key", api_key), ("invite", invite), ("room key", room_key)] {
-        assert_eq!(places_with(folder, &encodings_of_key(&key)?)?, BTreeSet::new(), "{kind}");
+        assert_eq!(folder_entries_containing_patterns(folder, &encodings_of_key(&key)?)?, BTreeSet::new(), "{kind}");
     }
     Ok(())
 }
 
 /// Saves the output of the [`VIEWS`] and the metrics of all nodes in the cluster's folder, beside the data folders and
 /// the logs.
-async fn save_views(cluster: &Cluster, owner: &Shell, moment: &str) -> Result<()> {
+async fn save_command_output_and_metrics(cluster: &Cluster, owner: &Shell, moment: &str) -> Result<()> {
     let save = |name: &str, text: String| std::fs::write(cluster.folder().join(format!("{moment}-{name}")), text);
     for (name, command) in VIEWS {
         save(name, owner.run_until_success(&format!("{command} --output json")).await?)?;
@@ -124,7 +126,7 @@ fn encodings_of_key(key: &str) -> Result<Vec<Vec<u8>>> {
 
 /// Returns the names of the files and folders in `folder` that contain one of the patterns. Uses grep, because a search
 /// in unoptimised test code is too slow for the preallocated files of the Raft log.
-fn places_with(folder: &Path, patterns: &[Vec<u8>]) -> Result<BTreeSet<String>> {
+fn folder_entries_containing_patterns(folder: &Path, patterns: &[Vec<u8>]) -> Result<BTreeSet<String>> {
     let mut file = tempfile::NamedTempFile::new()?;
     file.write_all(&patterns.join(&b'\n'))?;
     let mut grep = Command::new("grep");

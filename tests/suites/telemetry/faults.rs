@@ -65,7 +65,7 @@ impl MonitoredCluster {
         self.wait_until_firing("ConclaveHostMissing").await?;
         self.wait_until_firing("ConclaveShardLacksReplica").await?;
         self.wait_until_firing("ConclaveHostLost").await?;
-        self.wait_until_silent(&["ConclaveShardWithoutLeader", "ConclaveClusterDown"]).await?;
+        self.wait_until_alerts_stop_firing(&["ConclaveShardWithoutLeader", "ConclaveClusterDown"]).await?;
 
         self.cluster.kill_host(1)?;
         self.wait_until_firing("ConclaveShardWithoutLeader").await?;
@@ -108,13 +108,15 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         monitored.wait_for_data(&format!("{healthy} and on () job:conclave_hosts:expected == 3")).await?;
         // Leave out the alert `ConclaveDiskSlow`, because the disk of the test's machine may really be slow.
         let names = rules::alerts(&rules).into_iter().map(|(name, _)| name);
-        monitored.wait_until_silent(&names.filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>()).await?;
+        monitored
+            .wait_until_alerts_stop_firing(&names.filter(|name| *name != "ConclaveDiskSlow").collect::<Vec<_>>())
+            .await?;
 
         drop(second_gateway);
         let connections = monitored.use_up_file_descriptors().await?;
         monitored.wait_until_firing("ConclaveGatewayMissing").await?;
         monitored.wait_until_firing("ConclaveFileDescriptorsLow").await?;
-        monitored.wait_until_silent(&OUTAGE).await?;
+        monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
         drop(connections);
 
         monitored.lose_all_hosts().await?;
@@ -123,7 +125,7 @@ async fn real_faults_trigger_alerts_and_every_selector_has_data() -> Result<()> 
         (0..3).try_for_each(|host| monitored.cluster.start_host(host))?;
         monitored.restart_gateway_repeatedly().await?;
         monitored.wait_until_firing("ConclaveStoreReplaced").await?;
-        monitored.wait_until_silent(&OUTAGE).await?;
+        monitored.wait_until_alerts_stop_firing(&OUTAGE).await?;
 
         ensure!(selectors(&rules).len() > 10, "too few selectors were found: {:?}", selectors(&rules));
         for selector in selectors(&rules) {

@@ -49,7 +49,7 @@ impl MonitoredCluster {
     }
 
     /// Waits until no alert fires whose name matches one of the regular expressions.
-    pub async fn wait_until_silent(&self, alerts: &[&str]) -> Result<()> {
+    pub async fn wait_until_alerts_stop_firing(&self, alerts: &[&str]) -> Result<()> {
         let query = format!(r#"ALERTS{{alertname=~"{}"}}"#, alerts.join("|"));
         eventually("the end of alerts", || async {
             let firing = self.prometheus.series(&query).await?;

@@ -54,7 +54,7 @@ fn every_alert_has_a_test_that_triggers_it_by_a_real_fault() -> Result<()> {
 }
 
 #[test]
-fn runbook_of_every_alert_leads_to_a_complete_section() -> Result<()> {
+fn runbook_link_of_every_alert_points_to_a_section_with_meaning_check_and_remedy() -> Result<()> {
     let rules = read()?;
     for (name, rule) in alerts(&rules) {
         let link = rule.lines().find_map(|line| line.trim().strip_prefix("runbook: "));

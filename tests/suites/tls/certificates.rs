@@ -65,7 +65,8 @@ async fn every_tool_is_served_only_with_valid_certificates() -> Result<()> {
     with_tls_cluster(1, async |cluster, certificates| {
         let token = cluster.token("newcomer").await?;
         let other_ca = TestCa::create(cluster.folder(), "other-ca")?;
-        let (mut cases, _gateways) = gateway_certificate_cases(cluster, certificates, &other_ca, &token).await?;
+        let (mut cases, _gateways) =
+            start_gateways_for_certificate_cases(cluster, certificates, &other_ca, &token).await?;
         let (client_cases, _gateway) = client_certificate_cases(cluster, certificates, &other_ca, &token).await?;
         cases.extend(client_cases);
         call_and_print_table(&tools, &cases, &token).await
@@ -95,7 +96,7 @@ async fn call_and_print_table(tools: &[Tool], cases: &[Case], token: &str) -> Re
 }
 
 /// Starts one gateway for each kind of server certificate. The clients have no certificates.
-async fn gateway_certificate_cases(
+async fn start_gateways_for_certificate_cases(
     cluster: &Cluster,
     certificates: &ClusterCertificates,
     other_ca: &TestCa,

@@ -72,7 +72,7 @@ async fn rotate_ca(cluster: &mut Cluster, old: &ClusterCertificates) -> Result<(
     let (old_ca, new_ca) = (old.ca.authority.certificate_pem(), new.ca.authority.certificate_pem());
 
     fs::write(&old.ca.file, format!("{old_ca}{new_ca}"))?;
-    wait_until_all_hosts_serve(cluster, &old.ca.network(Some(&new.caller))?).await.context("with both CAs")?;
+    wait_until_hosts_accept_caller(cluster, &old.ca.network(Some(&new.caller))?).await.context("with both CAs")?;
 
     for (files, replacement) in old.hosts.iter().zip(&new.hosts) {
         files.overwrite_with(replacement)?;
@@ -81,7 +81,7 @@ async fn rotate_ca(cluster: &mut Cluster, old: &ClusterCertificates) -> Result<(
     old.gateway.overwrite_with(&new.gateway)?;
     // This caller trusts only the new CA, so it is served only by hosts that present their new certificates.
     let old_caller = new.ca.network(Some(&old_caller))?;
-    wait_until_all_hosts_serve(cluster, &old_caller).await.context("with new certificates")?;
+    wait_until_hosts_accept_caller(cluster, &old_caller).await.context("with new certificates")?;
 
     fs::write(&old.ca.file, new_ca)?;
     for address in cluster.host_addresses() {
@@ -91,11 +91,11 @@ async fn rotate_ca(cluster: &mut Cluster, old: &ClusterCertificates) -> Result<(
         })
         .await?;
     }
-    cluster.call_hosts_with_tls(&new)?;
-    cluster.call_gateway_with_tls(&new.ca)
+    cluster.enable_tls_for_host_calls(&new)?;
+    cluster.use_tls_to_gateway(&new.ca)
 }
 
-async fn wait_until_all_hosts_serve(cluster: &Cluster, network: &Network) -> Result<()> {
+async fn wait_until_hosts_accept_caller(cluster: &Cluster, network: &Network) -> Result<()> {
     for address in cluster.host_addresses() {
         eventually("a host that serves the caller", || fetch_status(network, address)).await?;
     }

@@ -38,8 +38,8 @@ const ROOMS: usize = 25;
 const WRITE_EVERY: Duration = Duration::from_millis(500);
 
 #[test]
-fn upgrade_and_rollback_cost_400_clients_one_reconnect_per_gateway_and_no_write() -> Result<()> {
-    const NAME: &str = "upgrade_and_rollback_cost_400_clients_one_reconnect_per_gateway_and_no_write";
+fn upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write() -> Result<()> {
+    const NAME: &str = "upgrade_and_rollback_reconnect_400_clients_once_per_gateway_and_lose_no_write";
     let (released, kit) = match released_binary().and_then(|released| Ok((released, Kit::find()?))) {
         Ok((released, kit)) => (std::path::absolute(released)?, kit),
         Err(lack) => {
@@ -147,7 +147,7 @@ impl<'a> Rollout<'a> {
 
     /// Returns the figures of the sessions, followed by those of the editors. Fails if a write has failed, or if a
     /// client has reconnected more often than its gateway was replaced.
-    async fn checked_figures(&mut self) -> Result<Vec<ClientFigures>> {
+    async fn check_and_collect_client_figures(&mut self) -> Result<Vec<ClientFigures>> {
         let figures = [self.sessions.figures(), self.editors.figures().await?].concat();
         let is_disturbed =
             |client: &&ClientFigures| !client.failures.is_empty() || client.reconnects > self.gateway_replacements;
@@ -165,7 +165,8 @@ impl<'a> Rollout<'a> {
 
     /// Waits until each client has an acknowledgement for a write that it began after this call.
     async fn wait_for_a_new_write_of_each_client(&mut self) -> Result<()> {
-        let wanted: Vec<u64> = self.checked_figures().await?.iter().map(|client| client.written + 1).collect();
+        let wanted: Vec<u64> =
+            self.check_and_collect_client_figures().await?.iter().map(|client| client.written + 1).collect();
         self.wait_until_acknowledged(&wanted).await.map(drop)
     }
 
@@ -173,7 +174,7 @@ impl<'a> Rollout<'a> {
     async fn wait_until_acknowledged(&mut self, wanted: &[u64]) -> Result<Vec<ClientFigures>> {
         let deadline = Instant::now() + READY_WITHIN;
         loop {
-            let figures = self.checked_figures().await?;
+            let figures = self.check_and_collect_client_figures().await?;
             let waiting = figures.iter().zip(wanted).find(|(client, wanted)| client.acknowledged < **wanted);
             let Some((client, wanted)) = waiting else { return Ok(figures) };
             ensure!(Instant::now() < deadline, "a client does not reach {wanted} acknowledged writes: {client:?}");
@@ -184,7 +185,8 @@ impl<'a> Rollout<'a> {
     async fn stop_and_check_stored_writes(&mut self) -> Result<()> {
         self.sessions.stop_writing().await?;
         self.editors.stop_writing().await?;
-        let written: Vec<u64> = self.checked_figures().await?.iter().map(|client| client.written).collect();
+        let written: Vec<u64> =
+            self.check_and_collect_client_figures().await?.iter().map(|client| client.written).collect();
         let figures = self.wait_until_acknowledged(&written).await?;
         eprintln!("each gateway was replaced {} times\n\n{}", self.gateway_replacements, figures::table(&figures));
 

@@ -42,18 +42,18 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
         let room = unused_room_name_in_shard_led_by(cluster, leader, "refusing").await?;
         new_client.create_room(v1::CreateRoomRequest { name: room.clone(), ..Default::default() }).await?;
         let mut refusals = call_methods_added_after_release(&new_client, &room).await;
-        refusals.extend(open_new_streams(&new_client, &room).await);
-        refusals.extend(send_frames_added_after_release(&new_client, &room).await?);
+        refusals.extend(open_streams_added_after_release(&new_client, &room).await);
+        refusals.extend(send_frames_unknown_to_release(&new_client, &room).await?);
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
         // Also send the new kinds of frames through an old gateway, which forwards them to the leader. A leader of the
         // new version must refuse the frames. On this path, the error does not list the hosts that run the old version.
         if leader >= old {
-            send_frames_added_after_release(&old_client, &room)
+            send_frames_unknown_to_release(&old_client, &room)
                 .await?
                 .into_iter()
                 .try_for_each(|refusal| check(refusal, ""))?;
-            check(subscribe_to_state(&old_client, &room).await?, "")?;
+            check(try_subscribing_to_state(&old_client, &room).await?, "")?;
         }
     }
     // Check that every follower, old or new, has applied all entries, and that none has stopped.
@@ -127,7 +127,7 @@ conclave_proto::for_each_unary!(calls);
 
 macro_rules! streams {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {
-        async fn open_new_streams(client: &Client, room: &str) -> Vec<Refusal> {
+        async fn open_streams_added_after_release(client: &Client, room: &str) -> Vec<Refusal> {
             let mut refusals = Vec::new();
             $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push(open_stream(client, request).await);
@@ -145,7 +145,7 @@ async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
 
 /// Tries to subscribe to a room's state in a session. Returns the error under the method name `WatchEntries`, because a
 /// host refuses both requests in the same way.
-async fn subscribe_to_state(client: &Client, room: &str) -> Result<Refusal> {
+async fn try_subscribing_to_state(client: &Client, room: &str) -> Result<Refusal> {
     let session = Session::open(client, room).await?;
     let subscribe = v1::Subscribe { resource: format!("{room}/state"), ..Default::default() };
     Ok((v1::WatchEntriesRequest::METHOD.name, session.subscribe(subscribe).await.err()))
@@ -153,7 +153,7 @@ async fn subscribe_to_state(client: &Client, room: &str) -> Result<Refusal> {
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        async fn send_frames_added_after_release(client: &Client, room: &str) -> Result<Vec<Refusal>> {
+        async fn send_frames_unknown_to_release(client: &Client, room: &str) -> Result<Vec<Refusal>> {
             let (session, mut refusals) = (Session::open(client, room).await?, Vec::new());
             $(if let Some(request) = minimal_request_if_method_is_new::<v1::$request>(room) {
                 refusals.push((v1::$request::METHOD.name, session.call(request).await.err()));

@@ -116,7 +116,7 @@ pub fn rows(results: &Results, labels: &Labels) -> Vec<Row> {
     let Results { etcd, ours } = results;
     let mut rows = Vec::new();
     for contention in [etcd].into_iter().chain(ours) {
-        rows.extend(contention.rows().into_iter().map(|row| labels.system_row(row, contention.system)));
+        rows.extend(contention.rows().into_iter().map(|row| labels.label_row_with_system(row, contention.system)));
     }
     for contention in ours {
         let ratio = Ratios::of([contention.round.rate()], [etcd.round.rate()]).median();

@@ -47,7 +47,7 @@ impl Site for Ours<'_> {
         };
         let room = format!("rooms/{room_id}");
         let connections = self.bench.clients(&room_id, count).await?;
-        wait_for_state(connections.first().context("no client was requested")?, &room).await?;
+        wait_until_state_is_served(connections.first().context("no client was requested")?, &room).await?;
         let mut clients = Vec::with_capacity(count);
         for connection in connections {
             let session = match self.form {
@@ -64,7 +64,7 @@ impl Site for Ours<'_> {
 
 /// Waits until a call to the room's key-value state succeeds. The first calls may fail, because the gateway and the
 /// room's leader learn of a new feature level with a delay.
-async fn wait_for_state(connection: &conclave_client::Client, room: &str) -> Result<()> {
+async fn wait_until_state_is_served(connection: &conclave_client::Client, room: &str) -> Result<()> {
     eventually("the room's state", || async {
         connection.describe_state(DescribeStateRequest { parent: room.to_owned(), ..Default::default() }).await?;
         Ok(())

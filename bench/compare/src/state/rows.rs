@@ -18,7 +18,7 @@ pub struct Labels {
 }
 
 impl Labels {
-    pub fn system_row(&self, row: Row, system: System) -> Row {
+    pub fn label_row_with_system(&self, row: Row, system: System) -> Row {
         row.of(system.name(), if system == System::Etcd { &self.etcd_version } else { OUR_VERSION }, FSYNC)
     }
 
@@ -40,7 +40,7 @@ pub fn costs(works: &[Work], measurements: &[Measurement], labels: &Labels) -> V
     for work in works {
         for system in all_systems() {
             let series = Series::of(measurements, system, *work);
-            rows.extend(series.cost_rows().into_iter().map(|row| labels.system_row(row, system)));
+            rows.extend(series.cost_rows().into_iter().map(|row| labels.label_row_with_system(row, system)));
         }
     }
     rows
@@ -58,7 +58,9 @@ pub fn ratios(works: &[Work], measurements: &[Measurement], labels: &Labels) -> 
     }
     if works.contains(&Work::Watch) {
         for system in all_systems() {
-            rows.push(labels.system_row(Series::of(measurements, system, Work::Watch).watch_check_row(), system));
+            rows.push(
+                labels.label_row_with_system(Series::of(measurements, system, Work::Watch).watch_check_row(), system),
+            );
         }
     }
     rows

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use conclave_auth::api_key;
 use conclave_cluster::ClusterTable;
-use conclave_cluster::access::has_ended;
+use conclave_cluster::access::is_revoked_or_expired;
 use conclave_proto::internal::v1::change_access::Change;
 use conclave_proto::internal::v1::{ApiKeyRecord, EndKey};
 use conclave_proto::status::ApiError;
@@ -12,7 +12,7 @@ use conclave_proto::time::timestamp;
 use conclave_proto::v1::{self, ApiKeyFormat, ErrorReason};
 use conclave_types::{ProjectId, Timestamp};
 
-use super::{Context, DAY_MS, Plan, ms_in};
+use super::{Context, DAY_MS, Plan, parse_bounded_duration_ms};
 
 const MAX_DISPLAY_NAME_BYTES: usize = 128;
 /// Maximum lifetime of an API key: ten years, including leap days.
@@ -34,7 +34,7 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateApiKeyRequest) -> Res
     if matches!(ApiKeyFormat::try_from(format), Ok(ApiKeyFormat::BuiltIn) | Err(_)) {
         return Err(ApiError::field_invalid("format", "must be API_KEY_FORMAT_CONCLAVE or API_KEY_FORMAT_MESHAGENT"));
     }
-    let lifetime_ms = ms_in("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
+    let lifetime_ms = parse_bounded_duration_ms("ttl", ttl, 1, MAX_LIFETIME_DAYS)?;
     let settings = ApiKeyRecord { display_name, format, operator, ..Default::default() };
     let (record, key) = new_key(ctx, &project, settings, lifetime_ms)?;
     let api_key = Some(describe(ctx, &project, &record));
@@ -51,8 +51,8 @@ pub(super) fn list(ctx: &Context<'_>, request: v1::ListApiKeysRequest) -> Result
 }
 
 pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Result<Plan, ApiError> {
-    let (project, old) = key_to_end(ctx, &request.name)?;
-    let overlap_ms = ms_in("overlap", request.overlap, 0, MAX_OVERLAP_DAYS)?.unwrap_or(DAY_MS);
+    let (project, old) = find_key_caller_may_end(ctx, &request.name)?;
+    let overlap_ms = parse_bounded_duration_ms("overlap", request.overlap, 0, MAX_OVERLAP_DAYS)?.unwrap_or(DAY_MS);
     let lifetime_ms = old.lifetime_ms;
     let kid = old.kid.clone();
     let (successor, key) = new_key(ctx, &project, old, lifetime_ms)?;
@@ -64,7 +64,7 @@ pub(super) fn rotate(ctx: &Context<'_>, request: v1::RotateApiKeyRequest) -> Res
 }
 
 pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Result<Plan, ApiError> {
-    let (project, key) = key_to_end(ctx, &request.name)?;
+    let (project, key) = find_key_caller_may_end(ctx, &request.name)?;
     let end = EndKey { kid: key.kid.clone(), ends_ms: ctx.now.0, successor: None };
     let (command, table) = ctx.change(&project, Change::EndKey(end))?;
     let api_key = Some(describe(ctx, &project, table.access.key(&key.kid).map_or(&key, |(_, ended)| ended)));
@@ -73,7 +73,7 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeApiKeyRequest) -> Res
 
 /// Finds the API key with this resource name, if the caller may revoke or rotate it. Only operators may do so for an
 /// operator key, because rotating an operator key produces a new operator key.
-fn key_to_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
+fn find_key_caller_may_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, ApiKeyRecord), ApiError> {
     let (project, kid) = ctx.child(name, "apiKeys")?;
     let missing = || ApiError::new(ErrorReason::KeyNotFound, format!("project {project} has no key {kid}"));
     let key = keys_of(ctx.table, &project).remove(&kid).ok_or_else(missing)?;
@@ -102,7 +102,7 @@ fn new_key(
     let id = uuid::Builder::from_random_bytes(random).into_uuid();
     let secret = ctx.root().signing_secret(&id.to_string());
     let (format, written) = match settings.format() {
-        ApiKeyFormat::Meshagent => (ApiKeyFormat::Meshagent, api_key::write_for_meshagent(id, project, &secret)),
+        ApiKeyFormat::Meshagent => (ApiKeyFormat::Meshagent, api_key::format_as_meshagent_key(id, project, &secret)),
         _ => (ApiKeyFormat::Conclave, api_key::write(id, &secret)),
     };
     let record = ApiKeyRecord {
@@ -125,6 +125,6 @@ fn describe(ctx: &Context<'_>, project: &ProjectId, key: &ApiKeyRecord) -> v1::A
         operator: key.operator,
         create_time: (key.format() != ApiKeyFormat::BuiltIn).then(|| timestamp(Timestamp(key.created_ms))),
         end_time: key.ends_ms.map(|end| timestamp(Timestamp(end))),
-        ended: has_ended(key, ctx.now),
+        ended: is_revoked_or_expired(key, ctx.now),
     }
 }

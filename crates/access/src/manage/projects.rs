@@ -9,12 +9,12 @@ use conclave_types::ProjectId;
 use conclave_types::limits::MAX_PROJECTS;
 use prost::Message;
 
-use super::{Context, Plan, expire_time, full, project_in};
+use super::{Context, Plan, expire_time, full, parse_project_name};
 use crate::Credential;
 use crate::signing_keys::is_operators_key;
 
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateProjectRequest) -> Result<Plan, ApiError> {
-    let project = project_in("name", &request.name)?;
+    let project = parse_project_name("name", &request.name)?;
     if ctx.table.projects.len() >= MAX_PROJECTS && !ctx.table.projects.contains(&project) {
         return Err(full("projects", MAX_PROJECTS));
     }

@@ -13,9 +13,9 @@ use conclave_proto::time::timestamp_from_protobuf;
 use conclave_proto::v1;
 use conclave_types::{ParticipantName, ProjectId, Timestamp};
 
-use super::{Context, DAY_MS, Plan, expire_time, ms_in, name_in};
+use super::{Context, DAY_MS, Plan, expire_time, parse_bounded_duration_ms, parse_name_field};
 use crate::signing_keys::derived_key;
-use crate::verifier::{MAX_CREDENTIAL_BYTES, provider_of};
+use crate::verifier::{MAX_CREDENTIAL_BYTES, find_provider_named_in_token};
 use crate::{Credential, signing_key_for_operator};
 
 const MAX_LIFETIME_DAYS: u64 = 366;
@@ -23,17 +23,19 @@ const MAX_LIFETIME_DAYS: u64 = 366;
 pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
     let spec = TokenSpec {
-        participant: name_in("participant", &request.participant)?,
+        participant: parse_name_field("participant", &request.participant)?,
         role: match request.role.as_str() {
             "" => Role::default(),
             role => role.parse().map_err(|_| ApiError::field_invalid("role", "must be user, agent or tool"))?,
         },
         rooms: match request.room.as_str() {
             "" => AccessibleRooms::All,
-            room => AccessibleRooms::One(name_in("room", room)?),
+            room => AccessibleRooms::One(parse_name_field("room", room)?),
         },
         rights: Rights::from_scopes_in_field("scopes", &request.scopes)?,
-        lifetime: Duration::from_millis(ms_in("ttl", request.ttl, 1, MAX_LIFETIME_DAYS)?.unwrap_or(DAY_MS)),
+        lifetime: Duration::from_millis(
+            parse_bounded_duration_ms("ttl", request.ttl, 1, MAX_LIFETIME_DAYS)?.unwrap_or(DAY_MS),
+        ),
     };
     let key = match &ctx.caller.credential {
         Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
@@ -56,7 +58,7 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Resu
     let project = ctx.project(&request.parent)?;
     let (id, expires) = match (request.token.trim(), request.token_id.as_str()) {
         ("", id) if !id.is_empty() => parse_id_and_expiry(ctx, id, request.expire_time)?,
-        (token, "") if !token.is_empty() => read_token_of_project(ctx, &project, token)?,
+        (token, "") if !token.is_empty() => read_token_id_and_expiry(ctx, &project, token)?,
         _ => return Err(ApiError::field_invalid("token", "or token_id must be set, but not both")),
     };
     let record = RevokedTokenRecord { token_id: Bytes::copy_from_slice(&id.0), expires_ms: expires.0 };
@@ -66,14 +68,14 @@ pub(super) fn revoke(ctx: &Context<'_>, request: v1::RevokeTokenRequest) -> Resu
 
 pub(super) fn revoke_participant(ctx: &Context<'_>, request: v1::RevokeParticipantRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
-    name_in::<ParticipantName>("participant", &request.participant)?;
+    parse_name_field::<ParticipantName>("participant", &request.participant)?;
     let (command, _) = ctx.change(&project, Change::RevokeParticipant(request.participant))?;
     Ok(Plan::new(command, v1::RevokeParticipantResponse {}))
 }
 
 pub(super) fn restore_participant(ctx: &Context<'_>, request: v1::RestoreParticipantRequest) -> Result<Plan, ApiError> {
     let project = ctx.project(&request.parent)?;
-    name_in::<ParticipantName>("participant", &request.participant)?;
+    parse_name_field::<ParticipantName>("participant", &request.participant)?;
     let (command, _) = ctx.change(&project, Change::RestoreParticipant(request.participant))?;
     Ok(Plan::new(command, v1::RestoreParticipantResponse {}))
 }
@@ -89,7 +91,7 @@ pub(super) fn list_revocations(ctx: &Context<'_>, request: v1::ListRevocationsRe
 /// Returns the id and the expiry of a token that is to be revoked. Does not verify the token, because verification
 /// would reject a token that is not valid yet. Refuses a token of another project, because revoking it in this project
 /// would have no effect.
-fn read_token_of_project(
+fn read_token_id_and_expiry(
     ctx: &Context<'_>,
     project: &ProjectId,
     token: &str,
@@ -102,7 +104,7 @@ fn read_token_of_project(
     let read = Unverified::read(token).ok_or_else(not_a_token)?;
     let belongs = match read.kid {
         Some(_) => read.subject.is_some_and(|sub| sub == project.as_str() || sub == project_uuid(project).to_string()),
-        None => provider_of(token, ctx.table).is_some_and(|(owner, ..)| owner == project),
+        None => find_provider_named_in_token(token, ctx.table).is_some_and(|(owner, ..)| owner == project),
     };
     match belongs {
         true => Ok((TokenId::of(token), read.expires)),

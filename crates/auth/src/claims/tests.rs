@@ -131,7 +131,7 @@ fn admin_and_unrestricted_state_rights_grant_every_key_and_prefix() {
 }
 
 #[test]
-fn default_rights_sync_rights_and_an_empty_path_list_grant_no_state() {
+fn default_rights_or_sync_rights_or_an_empty_path_list_give_no_access_to_state() {
     let default = claims(AccessibleRooms::All, Rights::default());
     for claims in [default, syncing(&[("*", false)]), with_state_paths(&[])] {
         assert_eq!(entry_access(&claims, "a"), (false, false));

@@ -7,11 +7,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{KeyGrant, KeyValueRightsJson, granted, path_rights_from_grants, section_for_path_rights};
+use super::{KeyGrant, KeyValueRightsJson, granted, path_rights_from_grants, path_rights_to_grant_section};
 use crate::claims::{CallRights, GrantedPath, PathPattern, PathRights, Rights};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct LaterSections {
+pub(super) struct SectionsAfterFirstRelease {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     files: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -51,12 +51,12 @@ struct AgentsSection {
     register_public_toolkit: bool,
 }
 
-impl LaterSections {
+impl SectionsAfterFirstRelease {
     /// Returns rights in which only the permissions of these sections are set.
     pub(super) fn rights(&self) -> Rights {
         let files = match &self.files {
             Some(_) => paths(&self.files),
-            None => as_prefixes(paths(&self.storage)),
+            None => treat_paths_as_prefixes(paths(&self.storage)),
         };
         let calls = match &self.calls {
             Some(_) => read(&self.calls),
@@ -76,7 +76,7 @@ impl LaterSections {
         // standard tokens contain `"secrets": {}` with another meaning, and must not give access to a room's secrets.
         let secrets = match paths(&self.secrets) {
             PathRights::All => PathRights::None,
-            listed if listed == all_listed() => PathRights::All,
+            listed if listed == rights_with_wildcard_path() => PathRights::All,
             listed => listed,
         };
         let is_granted = |section: &Option<Value>| *section == Some(json!({}));
@@ -90,17 +90,21 @@ impl LaterSections {
         }
     }
 
-    pub(super) fn of(rights: &Rights) -> LaterSections {
+    pub(super) fn of(rights: &Rights) -> SectionsAfterFirstRelease {
         let paths = |rights: &PathRights| {
             let grant = |path, read_only| KeyGrant { path, read_only };
-            section_for_path_rights(rights, grant, |paths| json!(KeyValueRightsJson { paths }))
+            path_rights_to_grant_section(rights, grant, |paths| json!(KeyValueRightsJson { paths }))
         };
-        let call = section_for_path_rights(&rights.calls.call, |name, _| name, |names| names);
+        let call = path_rights_to_grant_section(&rights.calls.call, |name, _| name, |names| names);
         let calls = CallsSection { call: call.unwrap_or(Some(Vec::new())), serve: rights.calls.serve };
-        LaterSections {
+        SectionsAfterFirstRelease {
             files: paths(&rights.files),
             calls: (rights.calls != CallRights::default()).then(|| json!(calls)),
-            secrets: paths(&if rights.secrets == PathRights::All { all_listed() } else { rights.secrets.clone() }),
+            secrets: paths(&if rights.secrets == PathRights::All {
+                rights_with_wildcard_path()
+            } else {
+                rights.secrets.clone()
+            }),
             keys: rights.keys.then(|| json!({})),
             mesh: rights.mesh.then(|| json!({})),
             storage: None,
@@ -122,11 +126,11 @@ fn paths(section: &Option<Value>) -> PathRights {
 }
 
 /// Returns rights to every path, expressed as a list with the single pattern `*`.
-fn all_listed() -> PathRights {
+fn rights_with_wildcard_path() -> PathRights {
     PathRights::Paths(vec![GrantedPath { pattern: "*".into(), read_only: false }])
 }
 
-fn as_prefixes(rights: PathRights) -> PathRights {
+fn treat_paths_as_prefixes(rights: PathRights) -> PathRights {
     let PathRights::Paths(paths) = rights else { return rights };
     let as_prefix = |GrantedPath { pattern, read_only }: GrantedPath| GrantedPath {
         pattern: PathPattern::Prefix(pattern.to_string()),
@@ -145,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn each_scope_survives_a_token() {
+    fn each_scope_round_trips_through_the_json_grant_of_a_token() {
         for scope in crate::scope_names::SCOPES.split(", ").map(str::to_lowercase) {
             assert_eq!(scopes(json!(ApiGrantJson::of(&Rights::from_scopes(&[&scope]).unwrap()))), [scope]);
         }

@@ -85,7 +85,7 @@ impl Layers {
             for (key, value) in entries {
                 let place = source(key.span().start);
                 let Some(spec) = options::find(section, key.get_ref()) else {
-                    return Err(unknown_key(section, key.get_ref(), place));
+                    return Err(unknown_key_error(section, key.get_ref(), place));
                 };
                 let text = toml_value_as_text(spec, value.get_ref())
                     .ok_or_else(|| invalid(spec, &text[value.span()], place.clone(), describe_toml_type(spec.kind)))?;
@@ -123,7 +123,7 @@ fn unknown_table(name: &str, place: Source) -> ConfigError {
     ConfigError::UnknownName { name: format!("table [{name}]"), place, nearest: format!("[{nearest}]") }
 }
 
-fn unknown_key(section: Section, name: &str, place: Source) -> ConfigError {
+fn unknown_key_error(section: Section, name: &str, place: Source) -> ConfigError {
     let nearest = options::nearest(section, name);
     ConfigError::UnknownName {
         name: format!("{}.{name}", section.name()),

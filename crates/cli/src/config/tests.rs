@@ -187,7 +187,7 @@ fn other_hosts_are_the_initial_and_join_hosts_without_duplicates_or_the_own_addr
 }
 
 #[test]
-fn move_options_default_to_the_defaults_of_the_cluster_and_of_raft() {
+fn replica_move_options_have_the_same_defaults_as_the_cluster_and_raft_crates() {
     let cluster = host("", &[], HostFlags::default()).unwrap().cluster;
     let balance = conclave_cluster::BalanceOptions::default();
     assert_eq!(cluster.replace_after, balance.replace_after);

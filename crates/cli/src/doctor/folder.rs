@@ -27,7 +27,7 @@ pub struct FolderCheck {
 
 /// Checks the data folder. If the folder is new, `cluster` is the cluster table fetched from the other hosts, if any.
 pub fn look(config: &HostConfig, cluster: Option<&ClusterTable>) -> FolderCheck {
-    let used = origin::used_folder(config);
+    let used = origin::open_data_folder_if_used(config);
     let is_used = !matches!(used, Ok(None));
     let checked = used.map_err(OriginError::from).and_then(|used| check(config, used.as_ref(), cluster));
     match checked {
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn new_host_outside_the_initial_hosts_passes_only_if_they_have_a_cluster() {
+    fn new_host_not_listed_in_initial_hosts_passes_only_if_the_cluster_already_exists() {
         let root = tempfile::tempdir().expect("a folder");
         let config = config(root.path(), TOKEN, Some("a:1,b:1,c:1"));
         let found = look(&config, None).finding;

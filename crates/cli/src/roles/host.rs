@@ -98,16 +98,17 @@ async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>
         return Ok(Some(table));
     }
     let address = config.advertise.as_ref().unwrap_or(&config.listen).to_string();
-    Ok(Some(arrival::wait_until_place_can_be_taken(&client, table, &address).await))
+    Ok(Some(arrival::wait_until_node_is_replaceable(&client, table, &address).await))
 }
 
 /// Opens the data folder. `found` is the table of an existing cluster, if the host found one. If that table lists a
 /// node at this host's address, the folder takes that node's identity.
 fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterTable>) -> Result<DataFolder> {
-    let origin = origin::choose(config, advertise, origin::used_folder(config)?.as_ref(), found.is_some())?;
+    let origin =
+        origin::choose(config, advertise, origin::open_data_folder_if_used(config)?.as_ref(), found.is_some())?;
     let folder = DataFolder::open(&config.data, &config.cluster.token, origin)?;
     if let Some(table) = found {
-        folder.enter_cluster(&table, advertise, unix_time_in_seconds())?;
+        folder.prepare_folder_for_existing_cluster(&table, advertise, unix_time_in_seconds())?;
     }
     Ok(folder)
 }

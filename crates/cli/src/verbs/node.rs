@@ -81,7 +81,7 @@ async fn change_nodes(client: &OperatorClient, action: Action, arguments: &Nodes
         check_enough_hosts_remain(&table, &nodes)?;
         let revision = set_states(client, &nodes, NodeState::Draining).await?;
         if action != Action::BeginDrain {
-            wait::until_empty(client, &nodes, revision).await?;
+            wait::wait_until_nodes_are_empty(client, &nodes, revision).await?;
         }
         if action == Action::Remove {
             set_states(client, &nodes, NodeState::Gone).await?;

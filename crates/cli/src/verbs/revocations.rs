@@ -9,7 +9,7 @@ use super::credential::ProjectClient;
 use crate::flags::{ParticipantAccessCommand, ProjectFlags};
 
 /// Runs `conclave participants …`.
-pub async fn change_participant(flags: &ProjectFlags, command: ParticipantAccessCommand) -> Result<()> {
+pub async fn revoke_or_restore_participant(flags: &ProjectFlags, command: ParticipantAccessCommand) -> Result<()> {
     let ProjectClient { client, name: parent } = ProjectClient::connect(flags).await?;
     let record = match command {
         ParticipantAccessCommand::Revoke { name } => {

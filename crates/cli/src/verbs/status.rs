@@ -178,14 +178,14 @@ mod tests {
     use conclave_cluster::{Move, NodeState, TableRevision};
 
     use super::*;
-    use crate::verbs::node::tests::{id, replica_on, table_of};
+    use crate::verbs::node::tests::{id, replica_on_node, table_of};
 
     fn silent(address: &str) -> HostReport {
         HostReport { address: address.to_owned(), status: Err("refused".into()) }
     }
 
     #[test]
-    fn host_list_omits_removed_hosts_and_has_the_membership_only_in_json() {
+    fn host_list_omits_removed_hosts_and_shows_the_membership_field_only_in_json() {
         let mut table = table_of(&["a:1", "b:1", "c:1"]);
         table.nodes.get_mut(&id(1)).unwrap().state = NodeState::Gone;
         table.moves.lost.insert(id(3));
@@ -198,9 +198,9 @@ mod tests {
     }
 
     #[test]
-    fn learner_of_a_move_is_behind_only_if_the_leaving_replica_is_not_healthy() {
+    fn new_replica_of_a_move_is_shown_as_behind_only_if_the_old_replica_is_unhealthy() {
         let mut table = table_of(&["a:1", "b:1", "c:1", "d:1"]);
-        let running = Move { from: Some(replica_on(4)), to: Some(id(3)), began: TableRevision(1) };
+        let running = Move { from: Some(replica_on_node(4)), to: Some(id(3)), began: TableRevision(1) };
         table.moves.running.insert(ShardId(0).group(), running);
         let report = |replica_id, address: &str| {
             let (voters, learners) = (vec![1, 2, 4], vec![3]);

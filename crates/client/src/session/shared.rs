@@ -230,7 +230,7 @@ impl Shared {
             room: room.to_owned(),
             resume_token: state.resume_token.clone(),
             sent_sequence: state.window.highest_sent(),
-            unanswered: state.window.has_unanswered_durable(),
+            unanswered: state.window.has_unanswered_write(),
         };
         let hello = bare(0, encoded(Request::Hello(hello)));
         let number = state.streams;

@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn update_is_handed_back_when_the_buffer_is_full_and_an_error_ends_the_subscription() {
+    fn full_buffer_returns_the_update_to_the_caller_and_an_error_still_ends_the_subscription() {
         let mut subscriptions = Subscriptions::default();
         let (number, mut updates) = subscriptions.add(request("rooms/lab")).expect("room for it");
         subscriptions.begin(number);

@@ -194,7 +194,7 @@ impl<R> Window<R> {
     }
 
     /// True if a write frame was sent and has no reply yet.
-    pub fn has_unanswered_durable(&self) -> bool {
+    pub fn has_unanswered_write(&self) -> bool {
         self.durable.iter().any(|frame| frame.reply.is_some() && frame.sequence <= self.highest_sent)
     }
 
@@ -307,7 +307,7 @@ mod tests {
         let mut window = window(2);
         fill(&mut window, &[Durable; 5]);
         assert_eq!(sent(&mut window), [1, 2]);
-        assert!(window.has_unanswered_durable());
+        assert!(window.has_unanswered_write());
         window.answer(2);
         window.restart();
         assert_eq!(sent(&mut window), [1], "the reply of 2 is not acknowledged yet, so it fills the window");

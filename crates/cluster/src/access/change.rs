@@ -14,7 +14,7 @@ use conclave_types::limits::{
 use conclave_types::{FeatureLevel, ProjectId, Timestamp};
 use prost::Message;
 
-use super::{Access, ProjectAccess, has_ended, revoked_token};
+use super::{Access, ProjectAccess, is_revoked_or_expired, revoked_token};
 use crate::apply::MetaRefusal;
 use crate::table::{ClusterTable, KeyId, TableError, wire::project};
 
@@ -98,7 +98,7 @@ pub(crate) fn apply(table: &mut ClusterTable, command: &ChangeAccess) -> Result<
         Change::DeleteProvider(id) => drop(access.providers.remove(id)),
     }
     remove_obsolete_records(table, &mut access, *now);
-    check_counts(table.access.of(project), &access, *now)?;
+    check_project_limits(table.access.of(project), &access, *now)?;
     let bytes_before = encoded_bytes(&table.access);
     let mut projects = std::mem::take(&mut table.access.projects);
     projects.insert(project.clone(), Arc::new(access));
@@ -133,7 +133,7 @@ fn end_key(
     let built_in = table.built_in_keys(&command.project).find(|key| key.kid == end.kid);
     let mut key = access.keys.get(&end.kid).cloned().or(built_in).ok_or_else(unknown)?;
     if let Some(successor) = &end.successor {
-        if has_ended(&key, command.now) && !access.keys.contains_key(&successor.kid) {
+        if is_revoked_or_expired(&key, command.now) && !access.keys.contains_key(&successor.kid) {
             return Err(unknown().into());
         }
         create_key(table, access, successor)?;
@@ -163,7 +163,7 @@ fn put_provider(
 /// removes the stored secret of a built-in signing key that is no longer valid.
 fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess, now: Timestamp) {
     access.revoked_tokens.retain(|_, expires| expires.0.saturating_add(EXPIRED_TOKEN_KEPT_MS) > now.0);
-    let ended = access.keys.values().filter(|key| has_ended(key, now));
+    let ended = access.keys.values().filter(|key| is_revoked_or_expired(key, now));
     let mut ended: Vec<(u64, String)> = ended.map(|key| (key.ends_ms.unwrap_or_default(), key.kid.clone())).collect();
     ended.sort_unstable();
     for (newer, (end, kid)) in ended.iter().rev().enumerate() {
@@ -176,9 +176,10 @@ fn remove_obsolete_records(table: &mut ClusterTable, access: &mut ProjectAccess,
 
 /// Refuses a change that takes the project above its limit on API keys, revoked tokens, revoked participants or
 /// identity providers.
-fn check_counts(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
+fn check_project_limits(before: &ProjectAccess, after: &ProjectAccess, now: Timestamp) -> Result<(), AccessRefusal> {
     let counts = |access: &ProjectAccess| {
-        let is_counted = |key: &&ApiKeyRecord| !has_ended(key, now) && key.format() != ApiKeyFormat::BuiltIn;
+        let is_counted =
+            |key: &&ApiKeyRecord| !is_revoked_or_expired(key, now) && key.format() != ApiKeyFormat::BuiltIn;
         [
             ("API keys", MAX_API_KEYS, access.keys.values().filter(is_counted).count()),
             ("revoked tokens", MAX_REVOKED_TOKENS, access.revoked_tokens.len()),

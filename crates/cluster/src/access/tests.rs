@@ -71,22 +71,25 @@ fn each_change_survives_encoding_and_repeating_it_changes_nothing() {
 }
 
 #[test]
-fn cluster_with_old_hosts_refuses_every_change() {
+fn cluster_with_hosts_of_an_old_version_refuses_every_access_change() {
     assert!(refusal(&founded(), Change::CreateKey(key("a"))).to_string().starts_with("feature_level"));
 }
 
 #[test]
-fn ending_a_key_never_extends_it_and_an_ended_key_gets_no_successor() {
+fn api_key_expiry_can_only_move_earlier_and_a_revoked_key_cannot_be_rotated() {
     let table = after(&after(&table(), NOW, Change::CreateKey(key("a"))), NOW, end("a", NOW + 5, None));
     let table = after(&table, NOW, end("a", NOW + 9, Some("b")));
     assert_eq!(table.access.key("a").unwrap().1.ends_ms, Some(NOW + 5));
     let table = after(&table, NOW, end("a", NOW, None));
-    assert!(has_ended(table.access.key("a").unwrap().1, Timestamp(NOW - 1)), "also for a clock that is behind");
+    assert!(
+        is_revoked_or_expired(table.access.key("a").unwrap().1, Timestamp(NOW - 1)),
+        "also for a clock that is behind"
+    );
     assert_eq!(refusal(&table, end("a", NOW + 9, Some("c"))), AccessRefusal::UnknownKey("a".into()).into());
 }
 
 #[test]
-fn built_in_key_loses_its_stored_secret_once_it_has_ended() {
+fn stored_secret_of_the_built_in_key_is_deleted_once_the_key_is_revoked_or_expired() {
     let rotated = after(&table(), NOW, end("first", NOW + 5, Some("b")));
     assert_eq!(rotated.token_keys.len(), 1);
     assert!(after(&rotated, NOW + 5, Change::RevokeParticipant("eve".into())).token_keys.is_empty());
@@ -94,7 +97,7 @@ fn built_in_key_loses_its_stored_secret_once_it_has_ended() {
 }
 
 #[test]
-fn project_cannot_end_the_key_of_another_project() {
+fn project_cannot_revoke_the_api_key_of_another_project() {
     let other: ProjectId = "other".parse().unwrap();
     let table = changed(Some(&table()), &MetaCommand::CreateProject { project: other.clone() });
     let change = ChangeAccess { project: other, now: Timestamp(NOW), change: end("first", NOW, None) };

@@ -34,7 +34,7 @@ fn begin(table: &mut ClusterTable, waiting: &WaitingMove) -> Result<(), MetaRefu
     if table.moves.running.contains_key(&waiting.group) {
         return Err(TableError::new("group", format!("{} has a move already", waiting.group.0)).into());
     }
-    let leaving = waiting.from.map(|node| listed_on(table, waiting.group, node)).transpose()?;
+    let leaving = waiting.from.map(|node| replica_listed_on_node(table, waiting.group, node)).transpose()?;
     let joining = match waiting.to {
         Some(node) => {
             let target = table.node(node).filter(|target| target.state == NodeState::Up);
@@ -52,14 +52,18 @@ fn begin(table: &mut ClusterTable, waiting: &WaitingMove) -> Result<(), MetaRefu
 /// leave instead.
 fn reverse(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> {
     let running = take_move(table, group)?;
-    let leaving = running.to.map(|node| listed_on(table, group, node)).transpose()?;
+    let leaving = running.to.map(|node| replica_listed_on_node(table, group, node)).transpose()?;
     exchange(table, group, leaving, running.from)?;
     // The replica that was just listed again needs a new id if its host lost its store during the move.
     new_store::replace_lost_replicas_of_all_groups(table);
     Ok(())
 }
 
-fn listed_on(table: &ClusterTable, group: GroupId, node: conclave_types::NodeUuid) -> Result<Replica, TableError> {
+fn replica_listed_on_node(
+    table: &ClusterTable,
+    group: GroupId,
+    node: conclave_types::NodeUuid,
+) -> Result<Replica, TableError> {
     let listed = table.members(group).map(|(replica, _)| replica).find(|replica| replica.node == node);
     listed.ok_or_else(|| TableError::new("node_uuid", format!("{node} holds no replica of group {}", group.0)))
 }
@@ -163,7 +167,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn reversed_move_lists_the_old_replica_again_unless_its_store_was_lost() {
+    fn reversed_move_restores_the_old_replica_id_unless_that_replicas_store_was_lost() {
         let before = running_cluster(4);
         let moving = changed(Some(&before), &begin(&before, Some(2), Some(4)));
         let reversed =

@@ -24,7 +24,7 @@ pub(super) fn replace_lost_replicas(
     lost: u32,
     given: u32,
 ) -> Result<(), MetaRefusal> {
-    if let Some(group) = group_with_only_replica_on(table, node) {
+    if let Some(group) = find_group_only_on_node(table, node) {
         return Err(MetaRefusal::OnlyReplica { node, lost, group });
     }
     table.nodes.entry(node).and_modify(|known| known.store = given);
@@ -75,7 +75,7 @@ fn renew(
 }
 
 /// Returns a group whose only replica is on `node`, if there is one.
-fn group_with_only_replica_on(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
+fn find_group_only_on_node(table: &ClusterTable, node: NodeUuid) -> Option<LostGroup> {
     let is_alone = |group: &GroupId| {
         table.members(*group).count() == 1 && table.running_replicas(*group).any(|replica| replica.node == node)
     };

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn node_is_removed_only_after_it_was_drained_and_can_be_resumed() {
+    fn only_a_drained_node_can_be_removed_and_a_removed_node_can_be_resumed() {
         let table = changed(Some(&running_cluster(5)), &set(1, NodeState::Draining));
         let refused = apply(Some(&table), &set(1, NodeState::Gone));
         assert_eq!(refused, Err(MetaRefusal::NotDrained { address: "host-1:7000".into(), replicas: 5 }));
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_nodes_and_clusters_with_old_hosts_are_refused() {
+    fn node_state_change_is_refused_for_an_unknown_node_or_while_old_hosts_remain() {
         assert_eq!(apply(Some(&running_cluster(4)), &set(9, NodeState::Up)), Err(MetaRefusal::UnknownNode(node(9))));
         let refused = apply(Some(&founded()), &set(1, NodeState::Draining)).unwrap_err();
         assert!(refused.to_string().contains("upgrade all hosts first"), "{refused}");

@@ -39,7 +39,7 @@ mod tests {
     use crate::apply::moves::tests::node;
 
     #[test]
-    fn failed_target_is_avoided_until_the_time_is_over_or_it_restarts() {
+    fn failed_move_target_is_avoided_until_a_timeout_or_until_the_target_restarts() {
         let (mut avoided, now, none) = (AvoidedTargets::default(), Instant::now(), BTreeMap::new());
         let failing = BTreeMap::from([(node(1), TARGET_TIMEOUT), (node(2), TARGET_TIMEOUT), (node(3), Duration::ZERO)]);
         assert_eq!(avoided.observe(&failing, &none, now), BTreeSet::from([node(1), node(2)]));

@@ -118,7 +118,8 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
                 && targets.iter().filter(|target| **target == Some(node)).count() < MAX_MOVES_PER_TARGET
         };
         // Only a group's first move can begin, because its later moves build on the first.
-        if seen.insert(waiting.group) && waiting.to.is_none_or(has_room) && may_begin(health, &waiting, is_paused) {
+        if seen.insert(waiting.group) && waiting.to.is_none_or(has_room) && may_begin_move(health, &waiting, is_paused)
+        {
             targets.push(waiting.to);
             begin.push(waiting);
         }
@@ -128,7 +129,7 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
 
 /// True if the move can safely begin now. A move that replaces a replica on a silent host needs only enough voters in
 /// its group. Any other move requires that moves are not paused and that all staying replicas are healthy.
-pub(super) fn may_begin(health: &Health<'_>, waiting: &WaitingMove, is_paused: bool) -> bool {
+pub(super) fn may_begin_move(health: &Health<'_>, waiting: &WaitingMove, is_paused: bool) -> bool {
     match waiting.from {
         Some(node) if !health.answers(node) => health.has_enough_voters(waiting.group),
         from => {

@@ -70,7 +70,7 @@ impl<'a> Health<'a> {
 
     /// Returns the target nodes of running moves that have seen their move in the cluster table, but do not run the new
     /// replica.
-    pub fn targets_without_replica(&self) -> impl Iterator<Item = NodeUuid> {
+    pub fn move_targets_not_running_replica(&self) -> impl Iterator<Item = NodeUuid> {
         self.table.moves.running.iter().filter_map(|(group, running)| {
             let (new, _) = self.table.members(*group).find(|(replica, _)| Some(replica.node) == running.to)?;
             let knows_move = self.reports.get(&new.node)?.table_revision >= running.began.0;

@@ -10,11 +10,12 @@ use crate::table::{ClusterTable, Node, NodeState};
 /// Returns the moves that are needed after the running ones, most urgent first. A group may occur more than once.
 pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     let table = health.table;
-    let nodes: Vec<PlanNode> = table.present_nodes().filter_map(|node| plan_node(health, node)).collect();
+    let nodes: Vec<PlanNode> =
+        table.present_nodes().filter_map(|node| describe_node_for_planner(health, node)).collect();
     let holders = |group| -> Vec<NodeUuid> { table.members(group).map(|(replica, _)| replica.node).collect() };
     let metadata = MoveInput {
         nodes: nodes.clone(),
-        replication: metadata_replication(table),
+        replication: target_metadata_replica_count(table),
         shards: vec![holders(GroupId::META)],
     };
     let shards = table.shards().map(|(id, _)| holders(id.group())).collect();
@@ -34,7 +35,7 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
 /// Describes a node for the planner. Returns `None` for a draining or lost node that does not answer. The planner gives
 /// priority to moving replicas off nodes that are missing from its input. This repair must come first, because it
 /// blocks the shard's other moves.
-fn plan_node(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
+fn describe_node_for_planner(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
     let state = match (node.state, health.answers(node.node)) {
         (NodeState::Draining, true) => PlanState::Leaving,
         (NodeState::Draining, false) => return None,
@@ -49,7 +50,7 @@ fn plan_node(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
 }
 
 /// Returns the target size of the metadata group. A group of five stays at five for as long as five hosts remain.
-fn metadata_replication(table: &ClusterTable) -> usize {
+fn target_metadata_replica_count(table: &ClusterTable) -> usize {
     let remaining = table.nodes.values().filter(|node| node.state == NodeState::Up).count();
     match table.meta_replicas.len() {
         5.. if remaining >= 5 => 5,

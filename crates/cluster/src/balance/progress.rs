@@ -5,7 +5,7 @@ use std::fmt;
 use conclave_types::{GroupId, NodeUuid};
 
 use super::Reports;
-use super::decide::may_begin;
+use super::decide::may_begin_move;
 use super::health::Health;
 use super::plan::waiting_moves;
 use crate::apply::MOVES_FEATURE_LEVEL;
@@ -96,7 +96,7 @@ fn reason_for_pause(health: &Health<'_>, waiting: &[WaitingMove]) -> Option<Stri
         return Some("replicas move only after all hosts are upgraded".into());
     }
     let endangered = health.endangered_group();
-    if waiting.iter().any(|waiting| may_begin(health, waiting, endangered.is_some())) {
+    if waiting.iter().any(|waiting| may_begin_move(health, waiting, endangered.is_some())) {
         return None;
     }
     let name = |group: GroupId| group.shard().map_or("the metadata group".into(), |id| format!("shard {}", id.0));

@@ -115,7 +115,7 @@ fn new_hosts_get_their_share_and_drained_hosts_keep_nothing() {
 }
 
 #[test]
-fn silent_host_is_replaced_after_the_set_time_and_gets_a_share_when_it_returns() {
+fn silent_host_loses_its_replicas_after_the_timeout_and_gets_replicas_again_on_return() {
     let mut model = Model::new(running_cluster(4));
     model.settle();
     model.waits.away.insert(node(1), REPLACE_AFTER - Duration::from_secs(1));
@@ -136,7 +136,7 @@ fn silent_host_is_replaced_after_the_set_time_and_gets_a_share_when_it_returns()
 }
 
 #[test]
-fn move_waits_for_a_restarting_target_and_turns_back_if_it_stays_away() {
+fn move_waits_for_a_restarting_target_and_is_reversed_if_the_target_stays_down() {
     let mut model = Model::new(running_cluster(4));
     assert!(model.decide());
     assert_eq!(progress(&model.table, &model.reports()).running[0].step, MoveStep::Starting);
@@ -148,7 +148,7 @@ fn move_waits_for_a_restarting_target_and_turns_back_if_it_stays_away() {
 }
 
 #[test]
-fn move_ends_only_when_a_leader_that_knows_it_has_committed_the_new_voters() {
+fn move_ends_only_after_a_leader_with_the_current_table_has_committed_the_new_voters() {
     let mut model = Model::new(running_cluster(4));
     model.decide();
     model.follow_table();
@@ -163,7 +163,7 @@ fn move_ends_only_when_a_leader_that_knows_it_has_committed_the_new_voters() {
 }
 
 #[test]
-fn moves_pause_while_any_shard_lacks_voters() {
+fn moves_pause_while_any_shard_has_too_few_healthy_voters() {
     let model = Model::new(running_cluster(4));
     let mut reports = model.reports();
     for number in [2, 3] {
@@ -192,7 +192,7 @@ fn cluster_of_one_host_gets_three_replicas_once_it_has_three_hosts() {
 }
 
 #[test]
-fn leaders_move_only_to_settled_hosts() {
+fn leaders_move_only_to_hosts_that_have_been_ready_long_enough() {
     let model = Model::new(running_cluster(3));
     let reports = model.reports();
     let health = Health::new(&model.table, &reports);
@@ -243,17 +243,17 @@ fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
 }
 
 #[test]
-fn move_turns_back_if_its_target_answers_but_never_runs_the_replica() {
+fn move_is_reversed_if_its_target_host_responds_but_never_starts_the_replica() {
     let mut model = Model::new(running_cluster(4));
     model.decide();
-    let failing: BTreeSet<_> = Health::new(&model.table, &model.reports()).targets_without_replica().collect();
+    let failing: BTreeSet<_> = Health::new(&model.table, &model.reports()).move_targets_not_running_replica().collect();
     assert_eq!(failing, BTreeSet::from([node(4)]));
     model.waits.failing.insert(node(4), TARGET_TIMEOUT);
     assert_eq!(model.decisions().reverse.len(), 2);
 }
 
 #[test]
-fn repairs_begin_although_no_host_is_ready() {
+fn moves_off_a_lost_host_begin_although_no_host_is_ready() {
     let mut model = Model::new(running_cluster(4));
     let begun = |model: &Model| {
         let mut reports = model.reports();
@@ -271,13 +271,16 @@ fn node_cannot_be_taken_over_while_one_of_its_groups_has_no_majority_without_it(
     let mut model = Model::new(running_cluster(3));
     model.waits.away.insert(node(1), Duration::ZERO);
     let mut reports = model.reports();
-    assert_eq!(group_that_needs(&model.table, &reports, node(1)), None);
+    assert_eq!(group_lacking_majority_without_node(&model.table, &reports, node(1)), None);
     reports.get_mut(&node(3)).unwrap().shards.pop();
-    assert_eq!(group_that_needs(&model.table, &reports, node(1)), Some(LostGroup::Shard(ShardId(3))));
+    assert_eq!(
+        group_lacking_majority_without_node(&model.table, &reports, node(1)),
+        Some(LostGroup::Shard(ShardId(3)))
+    );
 }
 
 #[test]
-fn repairs_go_to_another_host_than_the_avoided_one() {
+fn replicas_of_a_lost_host_are_not_rebuilt_on_an_avoided_host() {
     let mut model = Model::new(running_cluster(5));
     model.waits.away.insert(node(3), REPLACE_AFTER);
     model.decide();

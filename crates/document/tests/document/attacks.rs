@@ -8,7 +8,7 @@ use proptest::prelude::*;
 
 /// Encodes an update that has one block and no deletions. The block belongs to Yjs client 1, starts at clock 0, and
 /// goes into the root type `t`.
-fn one_block(info: u8, content: &[u8]) -> Vec<u8> {
+fn encode_single_block_update(info: u8, content: &[u8]) -> Vec<u8> {
     [&[1, 1, 1, 0, info, 1, 1, b't'], content, &[0]].concat()
 }
 
@@ -18,12 +18,12 @@ const VALUES: u8 = 8;
 fn arrays_nested_100_000_deep_are_refused() {
     // Encode arrays nested 100,000 deep. The update has only 200,011 bytes, but would overflow the stack in yrs.
     let nested = [vec![1], [117, 1].repeat(100_000), vec![126]].concat();
-    assert_eq!(admit(&one_block(VALUES, &nested)), Err(UpdateError::Nesting { limit: 64 }));
+    assert_eq!(admit(&encode_single_block_update(VALUES, &nested)), Err(UpdateError::Nesting { limit: 64 }));
     for (depth, allowed) in [(64, true), (65, false)] {
         let nested = [vec![1], [117, 1].repeat(depth), vec![126]].concat();
-        assert_eq!(admit(&one_block(VALUES, &nested)).is_ok(), allowed, "{depth}");
+        assert_eq!(admit(&encode_single_block_update(VALUES, &nested)).is_ok(), allowed, "{depth}");
         let nested = [vec![1], [118, 1, 1, b'k'].repeat(depth), vec![126]].concat();
-        assert_eq!(admit(&one_block(VALUES, &nested)).is_ok(), allowed, "{depth}");
+        assert_eq!(admit(&encode_single_block_update(VALUES, &nested)).is_ok(), allowed, "{depth}");
     }
 }
 
@@ -40,10 +40,10 @@ fn json_nested_deeper_than_64_levels_is_rejected() {
         }
         content.push(len as u8);
         content.extend(json.bytes());
-        assert_eq!(validate(&one_block(5, &content)).is_ok(), allowed, "{depth}");
+        assert_eq!(validate(&encode_single_block_update(5, &content)).is_ok(), allowed, "{depth}");
     }
-    assert_eq!(validate(&one_block(5, b"\x04[\"[\"")), Err(UpdateError::Json));
-    assert!(validate(&one_block(5, b"\x05[\"[\"]")).is_ok());
+    assert_eq!(validate(&encode_single_block_update(5, b"\x04[\"[\"")), Err(UpdateError::Json));
+    assert!(validate(&encode_single_block_update(5, b"\x05[\"[\"]")).is_ok());
 }
 
 #[test]
@@ -53,11 +53,11 @@ fn declared_counts_larger_than_the_input_are_rejected() {
         |update: &[u8]| assert!(matches!(admit(update), Err(UpdateError::Count { .. } | UpdateError::Truncated)));
     refused(&[&huge[..], &[1, 1, 0]].concat()); // clients
     refused(&[&[1], &huge[..], &[1, 0, 0]].concat()); // blocks
-    refused(&one_block(VALUES, &huge));
-    refused(&one_block(VALUES, &[&[1, 117], &huge[..]].concat()));
-    refused(&one_block(VALUES, &[&[1, 118], &huge[..]].concat()));
-    refused(&one_block(4, &huge)); // string
-    refused(&one_block(3, &huge)); // bytes
+    refused(&encode_single_block_update(VALUES, &huge));
+    refused(&encode_single_block_update(VALUES, &[&[1, 117], &huge[..]].concat()));
+    refused(&encode_single_block_update(VALUES, &[&[1, 118], &huge[..]].concat()));
+    refused(&encode_single_block_update(4, &huge)); // string
+    refused(&encode_single_block_update(3, &huge)); // bytes
     refused(&[&[0], &huge[..]].concat()); // clients of whom something is deleted
     refused(&[&[0, 1, 1], &huge[..]].concat()); // ranges
 }
@@ -88,27 +88,27 @@ fn encodings_that_yjs_and_yrs_never_write_are_rejected() {
         ("collected nothing", vec![1, 1, 1, 0, 0, 0, 0], UpdateError::Empty),
         ("hole", vec![1, 1, 1, 0, 10, 3, 0], UpdateError::Hole { client: YjsClient(1) }),
         ("collected with an origin", vec![1, 1, 1, 0, 0x80, 1, 0, 1, 0], UpdateError::Kind { what: "content" }),
-        ("kind of five bits", one_block(0x14, &[1, b'a']), UpdateError::Kind { what: "content" }),
-        ("empty string", one_block(4, &[0]), UpdateError::Empty),
-        ("deleted nothing", one_block(1, &[0]), UpdateError::Empty),
-        ("no values", one_block(VALUES, &[0]), UpdateError::Empty),
-        ("unknown value", one_block(VALUES, &[1, 99]), UpdateError::Kind { what: "value" }),
-        ("not UTF-8", one_block(4, &[1, 0xff]), UpdateError::Text),
+        ("kind of five bits", encode_single_block_update(0x14, &[1, b'a']), UpdateError::Kind { what: "content" }),
+        ("empty string", encode_single_block_update(4, &[0]), UpdateError::Empty),
+        ("deleted nothing", encode_single_block_update(1, &[0]), UpdateError::Empty),
+        ("no values", encode_single_block_update(VALUES, &[0]), UpdateError::Empty),
+        ("unknown value", encode_single_block_update(VALUES, &[1, 99]), UpdateError::Kind { what: "value" }),
+        ("not UTF-8", encode_single_block_update(4, &[1, 0xff]), UpdateError::Text),
         (
             "JSON strings, of which yrs reads one too many",
-            one_block(2, &[1, 1, b'1']),
+            encode_single_block_update(2, &[1, 1, b'1']),
             UpdateError::Unsupported { what: "JSON content" },
         ),
         (
             "XML hook, whose name yrs does not read",
-            one_block(7, &[5, 1, b'h']),
+            encode_single_block_update(7, &[5, 1, b'h']),
             UpdateError::Unsupported { what: "XML hook" },
         ),
-        ("weak link", one_block(7, &[7, 0]), UpdateError::Unsupported { what: "nested type" }),
-        ("undefined type", one_block(7, &[15]), UpdateError::Unsupported { what: "nested type" }),
+        ("weak link", encode_single_block_update(7, &[7, 0]), UpdateError::Unsupported { what: "nested type" }),
+        ("undefined type", encode_single_block_update(7, &[15]), UpdateError::Unsupported { what: "nested type" }),
         (
             "options that are no object",
-            one_block(9, &[1, b'g', 126]),
+            encode_single_block_update(9, &[1, b'g', 126]),
             UpdateError::Kind { what: "subdocument options" },
         ),
         ("parent neither name nor id", vec![1, 1, 1, 0, 4, 2, 1, b't', 1, b'a', 0], UpdateError::Number),
@@ -189,7 +189,7 @@ fn validation_reports_which_clock_of_each_yjs_client_an_update_depends_on() {
 #[test]
 fn each_utf16_unit_of_a_string_advances_the_yjs_clock_by_one() {
     let text = "aé日𝄞";
-    let update = one_block(4, &[&[text.len() as u8], text.as_bytes()].concat());
+    let update = encode_single_block_update(4, &[&[text.len() as u8], text.as_bytes()].concat());
     assert_eq!(validate(&update).map(|clocks| clocks.added[0].to), Ok(5));
 }
 

@@ -101,7 +101,7 @@ fn update_with_several_values_for_one_map_key_keeps_the_last_value() {
 /// The second update puts two values under one map key, so Conclave rewrites the update before applying it. The second
 /// update also repeats the letter "a" that the first update inserted.
 #[test]
-fn update_that_needs_a_position_fix_may_repeat_known_elements() {
+fn update_that_must_be_rewritten_is_applied_even_if_it_repeats_stored_elements() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
     let entry = [1, 1, 0, VALUES | KEYED, 1, 1, b'm', 1, b'k', 2, 120, 121];
     let tail = [

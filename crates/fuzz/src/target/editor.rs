@@ -230,7 +230,7 @@ impl Play {
 
     fn deliver_editor_outputs(&mut self, out: Outputs) {
         out.to_room.into_iter().for_each(|frame| self.room.take(frame));
-        let [durable, refused] = [true, false].map(|durable| self.dialect.sync_status(durable));
+        let [durable, refused] = [true, false].map(|durable| self.dialect.encode_sync_status(durable));
         for message in out.to_editor {
             self.durable += u64::from(durable.as_ref() == Some(&message));
             self.refused += u64::from(refused.as_ref() == Some(&message));

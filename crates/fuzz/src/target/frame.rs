@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use conclave_proto::envelope::{
-    ClientEnvelope, ServerEnvelope, peek_resource_name, peek_revision, resubscribe, with_after_revision, with_credit,
-    without_sequence,
+    ClientEnvelope, ServerEnvelope, peek_resource_name, peek_revision, resubscribe, with_added_credit,
+    with_after_revision, without_sequence,
 };
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1::{self, client_frame, event, server_frame};
@@ -109,7 +109,7 @@ fn check_frame_parses_after_resend_rewrites(frame: &[u8], credit: &[u8]) {
     let expected = ClientEnvelope { sequence: 0, ..peeked };
     assert_eq!(ClientEnvelope::peek(&again), Ok(expected), "without its sequence it is another frame");
     if let Some(subscribe) = peeked.subscribe() {
-        for changed in [resubscribe(frame, 77), with_credit(frame, credit)].into_iter().flatten() {
+        for changed in [resubscribe(frame, 77), with_added_credit(frame, credit)].into_iter().flatten() {
             let changed = ClientEnvelope::peek(&changed).expect("what was changed is a frame");
             assert!(changed.subscribe().is_some(), "it does not subscribe any more");
         }

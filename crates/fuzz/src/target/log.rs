@@ -131,12 +131,12 @@ fn single_operation(random: &mut Random, room: RoomUid) -> Operation {
             retention: None,
             expected_etag: random.once_in(2).then_some(300),
         }),
-        3 => entry_operation(random, room),
+        3 => random_state_entry_operation(random, room),
         _ => Operation::DeleteRoom(DeleteRoom { room, expected_etag: None }),
     }
 }
 
-fn entry_operation(random: &mut Random, room: RoomUid) -> Operation {
+fn random_state_entry_operation(random: &mut Random, room: RoomUid) -> Operation {
     let revision = Revision(random.below(1_000) as u64);
     let condition = match random.below(5) {
         0 => None,

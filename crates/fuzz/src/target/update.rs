@@ -49,7 +49,7 @@ impl Target for Updates {
             Ok(clocks) => clocks,
             Err(error) => {
                 assert!(
-                    validated.is_err() || is_error_that_validate_does_not_check(&error),
+                    validated.is_err() || is_undetectable_by_validate(&error),
                     "{error} is said by admission alone"
                 );
                 return Outcome::Refused;
@@ -74,7 +74,7 @@ impl Target for Updates {
 }
 
 /// True for errors that [`validate`] does not check for.
-fn is_error_that_validate_does_not_check(error: &UpdateError) -> bool {
+fn is_undetectable_by_validate(error: &UpdateError) -> bool {
     matches!(error, UpdateError::Unreadable(_) | UpdateError::Inapplicable(_) | UpdateError::TypeNesting { .. })
 }
 

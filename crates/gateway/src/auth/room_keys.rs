@@ -64,9 +64,9 @@ impl RoomKeysInUse {
                 Some(shard) = running.next() => drop(busy_shards.remove(&shard)),
                 _ = ticks.tick() => {
                     let Ok(table) = authority.table() else { continue };
-                    for (shard, keys) in self.by_shard(&table) {
+                    for (shard, keys) in self.key_ids_by_shard(&table) {
                         if busy_shards.insert(shard) {
-                            running.push(self.check_shard(authority, table.clone(), keys).map(move |()| shard));
+                            running.push(self.check_keys_of_shard(authority, table.clone(), keys).map(move |()| shard));
                         }
                     }
                 }
@@ -74,7 +74,7 @@ impl RoomKeysInUse {
         }
     }
 
-    fn by_shard(&self, table: &ClusterTable) -> BTreeMap<ShardId, Vec<RoomKeyId>> {
+    fn key_ids_by_shard(&self, table: &ClusterTable) -> BTreeMap<ShardId, Vec<RoomKeyId>> {
         let mut keys = self.0.lock();
         keys.retain(|_, revoked| revoked.strong_count() > 0);
         let mut by_shard: BTreeMap<_, Vec<_>> = BTreeMap::new();
@@ -84,7 +84,7 @@ impl RoomKeysInUse {
         by_shard
     }
 
-    async fn check_shard(&self, authority: &Authority, table: Arc<ClusterTable>, ids: Vec<RoomKeyId>) {
+    async fn check_keys_of_shard(&self, authority: &Authority, table: Arc<ClusterTable>, ids: Vec<RoomKeyId>) {
         join_all(ids.chunks(MAX_ROOM_KEY_LOOKUPS).map(|ids| self.check(authority, &table, ids))).await;
     }
 

@@ -22,7 +22,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use conclave_proto::envelope::NO_CREATE;
 use conclave_proto::envelope::{
-    Body, ClientEnvelope, body, peek_resource_name, resubscribe, with_after_revision, with_credit, without_sequence,
+    Body, ClientEnvelope, body, peek_resource_name, resubscribe, with_added_credit, with_after_revision,
+    without_sequence,
 };
 use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ClientFrame, Credit, ErrorReason, ServerFrame, client_frame, server_frame};
@@ -156,10 +157,10 @@ impl ActiveRequests {
             return;
         };
         let Kept::Frame(before) = frame else { return };
-        if let Ok(with_credit) = with_credit(before, credit) {
+        if let Ok(with_added_credit) = with_added_credit(before, credit) {
             let before = std::mem::replace(frame, Kept::Forgotten);
             self.release(&before);
-            let kept = self.keep(&with_credit);
+            let kept = self.keep(&with_added_credit);
             if let Some(subscription) = self.subscriptions.get_mut(&number) {
                 subscription.frame = kept;
             }
@@ -275,7 +276,7 @@ impl ActiveRequests {
     fn release(&mut self, kept: &Kept) {
         if let Kept::Frame(frame) = kept {
             self.bytes -= frame.len();
-            self.budget.release_long_lived(frame.len());
+            self.budget.release_long_lived_bytes(frame.len());
         }
     }
 }
@@ -293,7 +294,7 @@ impl Asked {
 
 impl Drop for ActiveRequests {
     fn drop(&mut self) {
-        self.budget.release_long_lived(self.bytes);
+        self.budget.release_long_lived_bytes(self.bytes);
     }
 }
 

@@ -58,11 +58,15 @@ impl Front {
 
     /// Starts a gateway that has not received the cluster table yet.
     pub async fn start_without_cluster_table(hosts: Vec<String>, options: GatewayOptions) -> Front {
-        Front::start_after(|_| {}, hosts, options).await
+        Front::start_with_gateway_setup(|_| {}, hosts, options).await
     }
 
     /// Like [`Front::start_without_cluster_table`], but calls `prepare` before the gateway serves.
-    pub async fn start_after(prepare: impl FnOnce(&mut Gateway), hosts: Vec<String>, options: GatewayOptions) -> Front {
+    pub async fn start_with_gateway_setup(
+        prepare: impl FnOnce(&mut Gateway),
+        hosts: Vec<String>,
+        options: GatewayOptions,
+    ) -> Front {
         let (table, watched) = watch::channel(None);
         let (leaders, hints) = watch::channel(Arc::default());
         let clock = Arc::new(SystemClock(Instant::now()));

@@ -55,7 +55,7 @@ impl Scene {
             gateway.mount("/mounted", BoxCloneSyncService::new(service));
             network = gateway.in_process_network();
         };
-        let front = Front::start_after(mount, vec![host.address.clone()], GatewayOptions::default()).await;
+        let front = Front::start_with_gateway_setup(mount, vec![host.address.clone()], GatewayOptions::default()).await;
         front.answer();
         Scene { front, client: Client::connect_lazy_over(&network, "gateway").unwrap(), requests, _host: host }
     }
@@ -94,7 +94,7 @@ async fn mounted_service_gets_only_requests_below_its_prefix_and_sees_the_whole_
 }
 
 #[tokio::test]
-async fn silent_response_body_is_dropped_when_an_http1_client_closes_its_connection() {
+async fn idle_response_body_is_dropped_when_an_http1_client_closes_its_connection() {
     let mut scene = Scene::start().await;
     for connection in ["keep-alive", "close"] {
         let (stream, _) = scene.post("/mounted", connection).await;

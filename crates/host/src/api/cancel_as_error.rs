@@ -53,9 +53,9 @@ mod tests {
 
     use super::*;
 
-    struct DecoderWithoutMessages;
+    struct NoOpDecoder;
 
-    impl Decoder for DecoderWithoutMessages {
+    impl Decoder for NoOpDecoder {
         type Item = ();
         type Error = Status;
 
@@ -69,7 +69,7 @@ mod tests {
         let end = end.map(|code| Err::<http_body::Frame<bytes::Bytes>, _>(Status::new(code, "reset")));
         let body = Body::new(StreamBody::new(stream::iter(end)));
         let service = service_fn(async |request: Request<Body>| {
-            let mut frames = Streaming::new_request(DecoderWithoutMessages, request.into_body(), None, None);
+            let mut frames = Streaming::new_request(NoOpDecoder, request.into_body(), None, None);
             Ok::<_, Status>(frames.next().await.map(|next| next.expect_err("an error").code()))
         });
         CancelAsError(service).call(Request::new(body)).await.expect("never fails")

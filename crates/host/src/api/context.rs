@@ -64,7 +64,7 @@ impl Context {
     }
 
     /// Returns an error if `named` is not this context's room.
-    pub fn check_room(&self, named: &RoomName) -> Result<(), Fault> {
+    pub fn check_is_same_room(&self, named: &RoomName) -> Result<(), Fault> {
         if *named == self.room_name { Ok(()) } else { Err(Fault::other_room()) }
     }
 

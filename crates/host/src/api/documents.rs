@@ -167,7 +167,7 @@ impl Handler for v1::RenameDocumentRequest {
 
     async fn admit(self, ctx: &Context, from: DocumentPath) -> Admission<Self> {
         let (room, to) = DocumentPath::parse(&self.new_name)?;
-        ctx.check_room(&room)?;
+        ctx.check_is_same_room(&room)?;
         scope::check_may_edit_document(&ctx.claims, &to)?;
         write(RenameDocument { room: ctx.room, from, to }, |_, outcome| match outcome {
             Outcome::DocumentRenamed { revision } => Ok(v1::RenameDocumentResponse { revision: revision.0 }),

@@ -20,7 +20,7 @@ impl Handler for v1::CreateQueueRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let operation = admission::configure(ctx.room, queue.clone(), Configure::Create, self.settings)?;
-        check_dead_letter_queue(ctx, &operation)?;
+        check_dead_letter_queue_permission(ctx, &operation)?;
         write(operation, move |ctx, outcome| match outcome {
             Outcome::QueueConfigured { revision } => {
                 let queue = reads::current_queue_state(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
@@ -36,7 +36,7 @@ impl Handler for v1::UpdateQueueRequest {
 
     async fn admit(self, ctx: &Context, queue: QueueName) -> Admission<Self> {
         let operation = admission::configure(ctx.room, queue.clone(), Configure::Update, self.settings)?;
-        check_dead_letter_queue(ctx, &operation)?;
+        check_dead_letter_queue_permission(ctx, &operation)?;
         write(operation, move |ctx, outcome| match outcome {
             Outcome::QueueConfigured { revision } => {
                 let queue = reads::current_queue_state(&ctx.shard, ctx.room, &ctx.room_name, &queue)?;
@@ -48,7 +48,7 @@ impl Handler for v1::UpdateQueueRequest {
 }
 
 /// Checks that the caller has permission to send to the configured dead-letter queue.
-fn check_dead_letter_queue(ctx: &Context, operation: &ConfigureQueue) -> Result<(), Fault> {
+fn check_dead_letter_queue_permission(ctx: &Context, operation: &ConfigureQueue) -> Result<(), Fault> {
     operation
         .settings
         .dead_letter_queue
@@ -205,7 +205,7 @@ fn destination(ctx: &Context, name: &str) -> Result<QueueName, Fault> {
     if room != ctx.room_name && ctx.frame.is_none() {
         return Err(Fault::field_invalid("destination", "must be a queue of the same room"));
     }
-    ctx.check_room(&room)?;
+    ctx.check_is_same_room(&room)?;
     scope::check_may_send_to_queue(&ctx.claims, &queue)?;
     Ok(queue)
 }

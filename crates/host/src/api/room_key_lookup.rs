@@ -23,7 +23,7 @@ impl RoomKeyLookupService for PublicApi {
     ) -> Result<Response<LookUpRoomKeysResponse>, Status> {
         self.serving.claims(request.metadata())?;
         let wanted = parse_addresses(&request.get_ref().keys)?;
-        let shard = self.serving.shard(only_shard(&wanted, self.serving.shard_count()?)?)?;
+        let shard = self.serving.shard(common_shard_of_keys(&wanted, self.serving.shard_count()?)?)?;
         shard.leading()?;
         shard.read_barrier().await?;
         Ok(Response::new(LookUpRoomKeysResponse { keys: read_grants(&shard, &wanted).map_err(broken)? }))
@@ -43,7 +43,7 @@ fn parse_addresses(addresses: &[RoomKeyAddress]) -> Result<Vec<(RoomUid, RoomKey
 }
 
 /// Returns the shard to which all the keys belong.
-fn only_shard(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -> Result<ShardId, Fault> {
+fn common_shard_of_keys(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -> Result<ShardId, Fault> {
     let mut shards = wanted.iter().map(|(room, _)| conclave_placement::shard_of(room.slot, shard_count));
     match shards.next() {
         Some(first) if shards.all(|shard| shard == first) => Ok(first),

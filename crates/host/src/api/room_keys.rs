@@ -32,7 +32,7 @@ impl Handler for v1::CreateRoomKeyRequest {
     type Target = Room;
 
     async fn admit(self, ctx: &Context, _: Room) -> Admission<Self> {
-        write(create_operation(ctx.room, self)?, |ctx, outcome| match outcome {
+        write(build_create_key_operation(ctx.room, self)?, |ctx, outcome| match outcome {
             Outcome::RoomKeyIssued { revision, number, is_invite, format } => Ok(v1::CreateRoomKeyResponse {
                 revision: revision.0,
                 name: resource_name(ctx, number),
@@ -107,7 +107,7 @@ async fn list(ctx: &Context, mut after: RoomKeyNumber, size: usize) -> Result<v1
     Ok(v1::ListRoomKeysResponse { revision: revision.0, room_keys: page.resources, next_page_token })
 }
 
-fn create_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) -> Result<CreateRoomKey, Fault> {
+fn build_create_key_operation(room: RoomUid, request: v1::CreateRoomKeyRequest) -> Result<CreateRoomKey, Fault> {
     let v1::CreateRoomKeyRequest { participant, role, scopes, ttl, prefix, short, replace, invite, .. } = request;
     let participant = participant.parse()?;
     let role: Role = match role.as_str() {

@@ -396,7 +396,7 @@ impl Session {
             replies.push((sequence, reply));
         }
         let revision = replies.iter().filter_map(|(_, reply)| reply.as_ref().ok()).map(revision_of).max();
-        self.send_events_upto(revision.unwrap_or_default()).await?;
+        self.send_events_through_revision(revision.unwrap_or_default()).await?;
         for (sequence, reply) in replies {
             self.send_reply(sequence, reply).await?;
         }
@@ -405,7 +405,7 @@ impl Session {
 
     async fn reply_to_receive_items(&mut self, sequence: Sequence, result: Result<Body, Fault>) -> Result<(), End> {
         if let Ok(body) = &result {
-            self.send_events_upto(revision_of(body)).await?;
+            self.send_events_through_revision(revision_of(body)).await?;
         }
         self.send_reply(sequence, result).await
     }

@@ -15,7 +15,7 @@ use crate::faults::Fault;
 use crate::scope;
 use crate::state::{reads, requests};
 
-async fn entry_write(
+async fn build_entry_write(
     ctx: &Context,
     key: &EntryKey,
     condition: Option<v1::EntryCondition>,
@@ -43,7 +43,7 @@ impl Handler for v1::PutEntryRequest {
         requests::check_entry_value_and_headers(&value, &headers)?;
         let ttl_ms = requests::ttl_ms(ttl)?;
         let operation =
-            PutEntry { write: entry_write(ctx, &key, condition, return_previous).await?, value, headers, ttl_ms };
+            PutEntry { write: build_entry_write(ctx, &key, condition, return_previous).await?, value, headers, ttl_ms };
         write(operation, move |_, outcome| match outcome {
             Outcome::EntryPut { revision, previous } => {
                 Ok(v1::PutEntryResponse { revision: revision.0, previous: previous_entry_to_proto(&key, previous) })
@@ -59,7 +59,8 @@ impl Handler for v1::AddToEntryRequest {
     async fn admit(self, ctx: &Context, key: EntryKey) -> Admission<Self> {
         let v1::AddToEntryRequest { delta, ttl, condition, return_previous, .. } = self;
         let ttl_ms = requests::ttl_ms(ttl)?;
-        let operation = AddToEntry { write: entry_write(ctx, &key, condition, return_previous).await?, delta, ttl_ms };
+        let operation =
+            AddToEntry { write: build_entry_write(ctx, &key, condition, return_previous).await?, delta, ttl_ms };
         write(operation, move |_, outcome| match outcome {
             Outcome::EntryAdded { revision, sum, previous } => Ok(v1::AddToEntryResponse {
                 revision: revision.0,
@@ -75,7 +76,8 @@ impl Handler for v1::DeleteEntryRequest {
     type Target = EntryKey;
 
     async fn admit(self, ctx: &Context, key: EntryKey) -> Admission<Self> {
-        let operation = DeleteEntry { write: entry_write(ctx, &key, self.condition, self.return_previous).await? };
+        let operation =
+            DeleteEntry { write: build_entry_write(ctx, &key, self.condition, self.return_previous).await? };
         write(operation, move |_, outcome| match outcome {
             Outcome::EntryDeleted { revision, deleted, previous } => Ok(v1::DeleteEntryResponse {
                 revision: revision.0,

@@ -87,7 +87,7 @@ impl Documents {
         let stored = StoredDocumentAtPath { shard, room: push.room, path: &push.path };
         let decide = |admitted: &mut Admitted| match outlook {
             Outlook::LikelyApplied => admitted.check_update(&push.clocks, bytes, &stored),
-            Outlook::Doubtful => admitted.check_doubtful_update(&push.clocks, bytes, &stored),
+            Outlook::Doubtful => admitted.check_size_of_uncertain_update(&push.clocks, bytes, &stored),
         };
         let mut verdict = decide(&mut admitted.lock()).map_err(broken)?;
         if verdict != Verdict::Propose {

@@ -88,7 +88,7 @@ impl Admitted {
 
     /// Like [`Self::check_update`], for an update that may well be refused for other reasons. Checks only the size.
     /// Discards the cached state vector, because the leader cannot tell whether that vector should include the update.
-    pub fn check_doubtful_update<S: Stored>(
+    pub fn check_size_of_uncertain_update<S: Stored>(
         &mut self,
         update: &UpdateClocks,
         bytes: u64,

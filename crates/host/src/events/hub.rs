@@ -272,7 +272,7 @@ impl Hub {
         }
         let Some(last) = last else { return 0 };
         if channel == Channel::State {
-            wake::with_pacing(&state, &members, bytes);
+            wake::wake_with_pacing(&state, &members, bytes);
         } else {
             wake::idle(&members);
         }
@@ -362,7 +362,7 @@ impl ListenerHandle {
         }
         position.store(at, Ordering::Relaxed);
         if bytes > 0 {
-            ring.pacer.batch_taken();
+            ring.pacer.count_delivered_batch();
         }
         Taken::Some
     }

@@ -142,7 +142,7 @@ fn presence_timer_stops_after_the_last_participant_has_left() {
 }
 
 #[test]
-fn attach_and_finding_an_expired_lease_wake_the_presence_task_but_renewal_does_not() {
+fn presence_task_is_woken_by_an_attach_or_a_read_of_an_expired_lease_but_not_by_a_renewal() {
     let (clock, presence) = presence();
     let is_woken = |presence: &Presence| {
         use futures::FutureExt;

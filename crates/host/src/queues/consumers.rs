@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn disconnect_ends_only_the_matching_stream_and_blocks_new_streams_while_it_is_recorded() {
+    fn disconnect_ends_only_the_matching_stream_and_new_streams_wait_until_it_is_handled() {
         let consumers = Arc::<Consumers>::default();
         let first = consumers.begin(id("ada", "worker"), "first");
         assert!(consumers.replace(id("ada", "worker"), "another").is_none());

@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_counts_as_its_writes() {
+    fn each_write_of_a_commit_counts_towards_the_command_limit_of_a_log_entry() {
         let mut commit = proposal(1);
         let (room, writes) =
             (RoomUid { slot: Slot(1), number: RoomNumber(1) }, vec![commit.commands[0].operation.clone(); 128]);

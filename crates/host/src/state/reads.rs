@@ -164,7 +164,7 @@ pub async fn list_entries(
 /// Speeds up the write condition "nothing under `prefix` changed after `since`". Scans the stored changes now, and
 /// returns a revision at or after `since` up to which nothing under `prefix` changed. The condition has the same result
 /// with the returned revision, but the state machine has far fewer changes to scan.
-pub async fn latest_revision_with_prefix_unchanged(
+pub async fn latest_revision_before_prefix_change(
     at: RoomOnLeader<'_>,
     prefix: &KeyPrefix,
     since: Revision,

@@ -83,7 +83,7 @@ pub async fn unchanged_prefix(
 ) -> Result<(KeyPrefix, Revision), Fault> {
     let prefix: KeyPrefix = prefix.parse().map_err(|error| NameError { field, ..error })?;
     scope::check_may_read_prefix(claims, &prefix, field)?;
-    let since = reads::latest_revision_with_prefix_unchanged(at, &prefix, Revision(since_revision)).await?;
+    let since = reads::latest_revision_before_prefix_change(at, &prefix, Revision(since_revision)).await?;
     Ok((prefix, since))
 }
 

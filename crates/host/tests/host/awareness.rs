@@ -26,7 +26,7 @@ impl Caller {
     async fn viewing(&self, cluster: &Cluster, participant: &str) -> (Stream, Vec<String>) {
         let mut session = self.claiming(cluster.claims(participant)).begin("lab").await.unwrap();
         let subscribe = v1::Subscribe { resource: NOTES.into(), ..Default::default() };
-        session.ask_for_subscription(1, SUBSCRIPTION, Asked::Subscribe(subscribe));
+        session.send_subscription_frame(1, SUBSCRIPTION, Asked::Subscribe(subscribe));
         assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
         let mut shown = Vec::new();
         loop {

@@ -63,7 +63,7 @@ impl Caller {
     }
 
     pub fn request<T>(&self, message: T) -> Request<T> {
-        with_claims(message, &self.signed())
+        request_with_signed_claims(message, &self.signed())
     }
 
     pub fn rooms(&self) -> RoomServiceClient<Channel> {
@@ -114,7 +114,7 @@ impl Caller {
         ConsumerServiceClient::new(self.channel.clone())
     }
 
-    pub fn room_key_lookups(&self) -> RoomKeyLookupServiceClient<Channel> {
+    pub fn room_key_lookup_client(&self) -> RoomKeyLookupServiceClient<Channel> {
         RoomKeyLookupServiceClient::new(self.channel.clone())
     }
 
@@ -180,7 +180,7 @@ impl Caller {
     }
 }
 
-pub fn with_claims<T>(message: T, signed: &[u8]) -> Request<T> {
+pub fn request_with_signed_claims<T>(message: T, signed: &[u8]) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert_bin(CLAIMS_HEADER, MetadataValue::from_bytes(signed));
     request
@@ -201,15 +201,15 @@ impl Stream {
 
     /// Sends a frame. The frame is silently dropped if the stream has ended.
     pub fn ask(&self, sequence: u64, body: Asked) {
-        self.ask_acknowledging(sequence, 0, body);
+        self.send_frame_with_acknowledgement(sequence, 0, body);
     }
 
-    pub fn ask_acknowledging(&self, sequence: u64, acknowledged: u64, body: Asked) {
+    pub fn send_frame_with_acknowledgement(&self, sequence: u64, acknowledged: u64, body: Asked) {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged, subscription: 0, body: Some(body) });
     }
 
     /// Sends a frame whose `subscription` field is set, such as `Subscribe` or `Credit`.
-    pub fn ask_for_subscription(&self, sequence: u64, subscription: u64, body: Asked) {
+    pub fn send_subscription_frame(&self, sequence: u64, subscription: u64, body: Asked) {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
 

@@ -7,7 +7,7 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::Timestamp;
 use tonic::Request;
 
-use crate::calls::{Caller, items, reason, receive, refusal, send, with_claims};
+use crate::calls::{Caller, items, reason, receive, refusal, request_with_signed_claims, send};
 use crate::cluster::{Cluster, ONE_HOST};
 
 const JOBS: &str = "rooms/lab/queues/jobs";
@@ -32,7 +32,8 @@ async fn calls_without_correctly_signed_claims_are_refused() {
     let mut changed = ada.signed();
     changed[10] ^= 1;
     for forged in [changed, b"not claims".to_vec(), Vec::new()] {
-        let refused = ada.rooms().get_room(with_claims(get_lab_room_request(), &forged)).await.unwrap_err();
+        let refused =
+            ada.rooms().get_room(request_with_signed_claims(get_lab_room_request(), &forged)).await.unwrap_err();
         assert_eq!(reason(&refused), ErrorReason::TokenInvalid);
     }
     let stranger = ada.with_secret([9; 32]);
@@ -41,7 +42,8 @@ async fn calls_without_correctly_signed_claims_are_refused() {
 
     let signed_before = ada.signed();
     cluster.clock(0).advance(Duration::from_secs(120));
-    let refused = ada.rooms().get_room(with_claims(get_lab_room_request(), &signed_before)).await.unwrap_err();
+    let refused =
+        ada.rooms().get_room(request_with_signed_claims(get_lab_room_request(), &signed_before)).await.unwrap_err();
     assert_eq!(reason(&refused), ErrorReason::TokenExpired);
     assert!(ada.get_room("lab").await.is_ok());
 }

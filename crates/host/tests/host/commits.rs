@@ -31,7 +31,7 @@ impl Caller {
     }
 
     /// Sends an item to [`JOBS`], receives it, and returns the id of that delivery.
-    async fn new_delivery(&self) -> v1::DeliveryId {
+    async fn send_and_receive_one_item(&self) -> v1::DeliveryId {
         self.send(items(JOBS, &["job"])).await.unwrap();
         id(&self.receive(receive_request(JOBS, std::time::Duration::ZERO, LEASE)).await.unwrap()[0])
     }

@@ -40,7 +40,7 @@ impl Stream {
         let (first, last) = (*sequences.start(), *sequences.end());
         let mut revisions = Vec::new();
         for sequence in sequences {
-            self.ask_acknowledging(sequence, sequence.saturating_sub(WINDOW), post(body.clone()));
+            self.send_frame_with_acknowledgement(sequence, sequence.saturating_sub(WINDOW), post(body.clone()));
             if sequence + 1 - first >= WINDOW {
                 revisions.push(self.posted(sequence + 1 - WINDOW).await);
             }
@@ -61,7 +61,7 @@ impl Stream {
     /// Subscribes to `resource` and reads until the host sends `Live`, which marks the end of the catch-up. Returns the
     /// catch-up events.
     async fn follow(&mut self, sequence: u64, subscription: u64, resource: &str, after: u64) -> Vec<v1::Event> {
-        self.ask_for_subscription(sequence, subscription, subscribe(resource, after));
+        self.send_subscription_frame(sequence, subscription, subscribe(resource, after));
         let frame = self.next().await.expect("the stream goes on");
         assert_eq!((frame.reply_to, frame.subscription), (sequence, subscription), "{frame:?}");
         assert!(matches!(frame.body, Some(Body::Subscribed(_))), "{frame:?}");

@@ -42,7 +42,11 @@ async fn listening(caller: &Caller, cluster: &Cluster, participant: &str) -> Str
     session.ask(1, attach(""));
     session.attached(1).await;
     let resource = format!("{LAB}/ephemeral");
-    session.ask_for_subscription(2, SUBSCRIPTION, Asked::Subscribe(v1::Subscribe { resource, ..Default::default() }));
+    session.send_subscription_frame(
+        2,
+        SUBSCRIPTION,
+        Asked::Subscribe(v1::Subscribe { resource, ..Default::default() }),
+    );
     assert!(matches!(session.reply(2).await, Body::Subscribed(_)));
     assert!(matches!(session.next().await.unwrap().body, Some(Body::Live(_))));
     session
@@ -128,7 +132,7 @@ impl EphemeralStream {
 }
 
 #[tokio::test]
-async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() {
+async fn ephemeral_message_reaches_the_named_or_all_participants_but_never_its_sender() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, caller) = cluster.with_room("lab", "ada").await;
     let mut ada = listening(&caller, &cluster, "ada").await;
@@ -162,7 +166,7 @@ async fn an_ephemeral_message_reaches_one_several_or_all_but_never_its_sender() 
 }
 
 #[tokio::test]
-async fn open_ephemeral_stream_gets_its_participants_messages_and_prevents_its_expiry() {
+async fn open_ephemeral_stream_receives_messages_for_its_participant_and_keeps_it_present() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (host, _, ada) = cluster.with_room("lab", "ada").await;
     let bob = ada.claiming(cluster.claims("bob"));

@@ -16,7 +16,7 @@ use crate::state::{assert_refused, with_lab};
 
 const LAB: &str = "rooms/lab";
 
-async fn with_keys_scope() -> (Cluster, Caller) {
+async fn start_cluster_with_keys_caller() -> (Cluster, Caller) {
     let (cluster, admin) = with_lab().await;
     let ada = admin.claiming(cluster.claims_with_scopes("ada", &["admin", "keys"]));
     (cluster, ada)
@@ -43,13 +43,13 @@ fn list(page_size: u32, page_token: &str) -> v1::ListRoomKeysRequest {
     v1::ListRoomKeysRequest { parent: LAB.into(), page_size, page_token: page_token.into() }
 }
 
-fn id_of(cluster: &Cluster, key: &str) -> RoomKeyId {
+fn verified_key_id(cluster: &Cluster, key: &str) -> RoomKeyId {
     RoomKeyId::verify(&cluster.root_key(), key).expect("a key of this cluster")
 }
 
 #[tokio::test]
-async fn keys_are_created_once_listed_in_pages_and_revoked() {
-    let (cluster, ada) = with_keys_scope().await;
+async fn room_keys_can_be_created_idempotently_listed_in_pages_and_revoked() {
+    let (cluster, ada) = start_cluster_with_keys_caller().await;
     let once = v1::CreateRoomKeyRequest { request_id: "once".into(), ..new_key() };
     let plain = ada.call(once.clone()).await.unwrap();
     assert_eq!((&*plain.name, &plain.key[..3], plain.key.len()), ("rooms/lab/keys/1", "rk_", 3 + 64));
@@ -58,9 +58,12 @@ async fn keys_are_created_once_listed_in_pages_and_revoked() {
     let request =
         v1::CreateRoomKeyRequest { prefix: "as_".into(), short: true, role: "agent".into(), ttl, ..new_key() };
     let short = ada.call(request).await.unwrap();
-    assert_eq!((&short.key[..3], short.key.len(), id_of(&cluster, &short.key).number), ("as_", 3 + 48, 2));
+    assert_eq!((&short.key[..3], short.key.len(), verified_key_id(&cluster, &short.key).number), ("as_", 3 + 48, 2));
     let invite = ada.call(v1::CreateRoomKeyRequest { short: true, ..new_invite() }).await.unwrap();
-    assert_eq!((&invite.key[..4], invite.key.len(), id_of(&cluster, &invite.key).is_invite), ("inv_", 4 + 64, true));
+    assert_eq!(
+        (&invite.key[..4], invite.key.len(), verified_key_id(&cluster, &invite.key).is_invite),
+        ("inv_", 4 + 64, true)
+    );
 
     let first = ada.call(list(2, "")).await.unwrap();
     let last = ada.call(list(1, &first.next_page_token)).await.unwrap();
@@ -85,7 +88,7 @@ async fn keys_are_created_once_listed_in_pages_and_revoked() {
 
 #[tokio::test]
 async fn exactly_one_of_eight_concurrent_redeemers_gets_the_key_and_can_retry() {
-    let (cluster, ada) = with_keys_scope().await;
+    let (cluster, ada) = start_cluster_with_keys_caller().await;
     let invite = ada.call(new_invite()).await.unwrap();
     let bob = ada.claiming(cluster.claims_with_scopes("bob", &[]));
     let results = join_all((0..8).map(|index| bob.call(redeem(&invite.key, &index.to_string())))).await;
@@ -96,17 +99,20 @@ async fn exactly_one_of_eight_concurrent_redeemers_gets_the_key_and_can_retry() 
     let retried = bob.call(redeem(&invite.key, &winner.to_string())).await.unwrap();
     assert_eq!(&retried, results[winner].as_ref().unwrap());
     assert_eq!((&retried.name, &retried.key[..3]), (&invite.name, "rk_"));
-    assert_eq!(id_of(&cluster, &retried.key), RoomKeyId { is_invite: false, ..id_of(&cluster, &invite.key) });
+    assert_eq!(
+        verified_key_id(&cluster, &retried.key),
+        RoomKeyId { is_invite: false, ..verified_key_id(&cluster, &invite.key) }
+    );
     let without_invite = bob.call(redeem("", &winner.to_string())).await;
     assert_eq!(reason(&without_invite.unwrap_err()), ErrorReason::KeyNotFound);
 }
 
 #[tokio::test]
 async fn only_an_unexpired_invite_of_this_room_is_redeemed() {
-    let (cluster, ada) = with_keys_scope().await;
+    let (cluster, ada) = start_cluster_with_keys_caller().await;
     let settings = v1::Invite { ttl: Some(duration_of_ms(60_000)), ..Default::default() };
     let invite = ada.call(v1::CreateRoomKeyRequest { invite: Some(settings), ..new_key() }).await.unwrap().key;
-    let id = id_of(&cluster, &invite);
+    let id = verified_key_id(&cluster, &invite);
     let written = |id: RoomKeyId| id.write(&cluster.root_key(), "inv_", KeyLength::Long);
     let mut of_other_room = id;
     of_other_room.room.number.0 += 1;
@@ -120,8 +126,8 @@ async fn only_an_unexpired_invite_of_this_room_is_redeemed() {
 }
 
 #[tokio::test]
-async fn admin_without_the_keys_scope_cannot_manage_keys_or_repeat_a_creation() {
-    let (cluster, ada) = with_keys_scope().await;
+async fn admin_without_the_keys_scope_cannot_manage_keys_or_replay_a_create_request() {
+    let (cluster, ada) = start_cluster_with_keys_caller().await;
     let once = v1::CreateRoomKeyRequest { request_id: "once".into(), ..new_key() };
     let name = ada.call(once.clone()).await.unwrap().name;
     let admin = ada.claiming(cluster.claims("ada"));
@@ -131,13 +137,13 @@ async fn admin_without_the_keys_scope_cannot_manage_keys_or_repeat_a_creation() 
 }
 
 #[tokio::test]
-async fn each_bad_field_is_refused_by_name() {
+async fn invalid_field_is_refused_with_an_error_that_names_the_field() {
     use ErrorReason::{FieldInvalid, NameInvalid, TooLarge};
     type Change = fn(&mut v1::CreateRoomKeyRequest);
     fn settings(request: &mut v1::CreateRoomKeyRequest) -> &mut v1::Invite {
         request.invite.get_or_insert_default()
     }
-    let (_cluster, ada) = with_keys_scope().await;
+    let (_cluster, ada) = start_cluster_with_keys_caller().await;
     let rows: [(Change, ErrorReason, &str); 14] = [
         (|request| request.participant.clear(), NameInvalid, "participant"),
         (|request| request.role = "boss".into(), FieldInvalid, "role"),

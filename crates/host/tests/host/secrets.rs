@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::state::watcher::Watcher;
 use crate::state::{assert_refused, with_lab, write};
 
-async fn with_secrets_scope() -> (Cluster, Caller) {
+async fn cluster_and_secrets_caller() -> (Cluster, Caller) {
     let (cluster, admin) = with_lab().await;
     let ada = admin.claiming(cluster.claims_with_scopes("ada", &["admin", "secrets"]));
     (cluster, ada)
@@ -37,8 +37,8 @@ fn list() -> v1::ListSecretsRequest {
 }
 
 #[tokio::test]
-async fn secret_is_written_once_read_listed_and_deleted() {
-    let (_cluster, ada) = with_secrets_scope().await;
+async fn secret_can_be_put_idempotently_and_then_read_listed_and_deleted() {
+    let (_cluster, ada) = cluster_and_secrets_caller().await;
     let once = v1::PutSecretRequest { if_version: Some(0), request_id: "once".into(), ..put("db/password", "a") };
     let written = ada.call(once.clone()).await.unwrap();
     assert_eq!(ada.call(once.clone()).await.unwrap(), written);
@@ -60,8 +60,8 @@ async fn secret_is_written_once_read_listed_and_deleted() {
 
 #[tokio::test]
 async fn value_of_a_secret_is_in_no_log_entry_record_or_event() {
-    let (cluster, ada) = with_secrets_scope().await;
-    let mut watcher = Watcher::open_room(&ada, &[Topic::State, Topic::Messages], 0).await;
+    let (cluster, ada) = cluster_and_secrets_caller().await;
+    let mut watcher = Watcher::watch_room_topics(&ada, &[Topic::State, Topic::Messages], 0).await;
     watcher.live().await;
     ada.call(v1::PutSecretRequest { request_id: "id".into(), ..put("a", "the secret value") }).await.unwrap();
     let revision = write(&ada, "a", "the public value").await;
@@ -78,7 +78,7 @@ async fn value_of_a_secret_is_in_no_log_entry_record_or_event() {
 
 #[tokio::test]
 async fn scope_is_checked_for_each_name_whether_or_not_the_secret_exists() {
-    let (cluster, ada) = with_secrets_scope().await;
+    let (cluster, ada) = cluster_and_secrets_caller().await;
     for name in ["hidden", "readable", "writable"] {
         ada.call(put(name, "")).await.unwrap();
     }
@@ -101,8 +101,8 @@ async fn scope_is_checked_for_each_name_whether_or_not_the_secret_exists() {
 }
 
 #[tokio::test]
-async fn largest_secret_is_kept_and_bad_fields_are_named() {
-    let (_cluster, ada) = with_secrets_scope().await;
+async fn secret_of_maximum_size_is_stored_and_errors_name_the_invalid_field() {
+    let (_cluster, ada) = cluster_and_secrets_caller().await;
     let (longest, largest) = ("n".repeat(512), vec![7; MAX_SECRET_BYTES]);
     ada.call(put(&longest, largest.clone())).await.unwrap();
     assert_eq!(ada.call(get(&longest)).await.unwrap().value, largest);

@@ -59,7 +59,7 @@ async fn results_kept_for_retries_are_dropped_only_after_the_client_acknowledges
         first.ask(sequence, send(JOBS, "held"));
         first.sent(sequence).await;
     }
-    first.ask_acknowledging(3, 2, send(JOBS, "kept"));
+    first.send_frame_with_acknowledgement(3, 2, send(JOBS, "kept"));
     let kept = first.sent(3).await;
 
     let mut second = ada.resume("lab", first.token(), 3).await.unwrap();

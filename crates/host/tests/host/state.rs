@@ -29,10 +29,10 @@ const LAB: &str = "rooms/lab";
 
 /// Starts one host, waits until it reaches the latest feature level, and creates the room [`LAB`].
 pub async fn with_lab() -> (Cluster, Caller) {
-    with_lab_on(ONE_HOST).await
+    start_cluster_with_lab_room(ONE_HOST).await
 }
 
-pub async fn with_lab_on(config: ClusterConfig) -> (Cluster, Caller) {
+pub async fn start_cluster_with_lab_room(config: ClusterConfig) -> (Cluster, Caller) {
     let hosts = config.hosts;
     let cluster = Cluster::start(config).await;
     for host in 0..hosts {
@@ -113,7 +113,7 @@ pub async fn read(caller: &Caller, key: &str) -> Option<v1::Entry> {
 }
 
 /// Lowers the number of changes that the room keeps.
-async fn keep_only_changes(caller: &Caller, max_changes: u64) {
+async fn set_max_stored_changes(caller: &Caller, max_changes: u64) {
     requests::update_limits(v1::StateLimits { max_changes, ..Default::default() }).send(caller).await.unwrap();
 }
 

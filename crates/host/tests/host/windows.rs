@@ -41,11 +41,11 @@ async fn refused_frame_is_not_applied_when_resent_after_a_later_frame_succeeded(
     first.sent(1).await;
     first.ask(2, large());
     assert_eq!(first.refused(2).await, ErrorReason::WindowExceeded);
-    first.ask_acknowledging(3, 1, large());
+    first.send_frame_with_acknowledgement(3, 1, large());
     first.sent(3).await;
 
     let mut second = ada.resume("lab", first.token(), 3).await.unwrap();
-    second.ask_acknowledging(2, 1, send(JOBS, "too late"));
+    second.send_frame_with_acknowledgement(2, 1, send(JOBS, "too late"));
     assert_eq!(second.refused(2).await, ErrorReason::NotApplied);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 6);
 }

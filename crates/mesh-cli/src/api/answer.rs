@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{NoAnswer, Refusal};
 
 /// Reads a response of the management API.
-pub(super) fn from_management(response: &Response<Bytes>) -> Result<Value> {
+pub(super) fn parse_management_api_response(response: &Response<Bytes>) -> Result<Value> {
     let body: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     if response.status().is_success() && body.is_object() {
         return Ok(body);
@@ -17,13 +17,13 @@ pub(super) fn from_management(response: &Response<Bytes>) -> Result<Value> {
 }
 
 /// Reads the response to a `tools/call`, which is JSON or server-sent events.
-pub(super) fn from_tool(response: &Response<Bytes>) -> Result<Value> {
+pub(super) fn parse_tool_response(response: &Response<Bytes>) -> Result<Value> {
     let content_type = response.headers().get(http::header::CONTENT_TYPE);
     let reply = if content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/event-stream")) {
-        reply_in_events(&String::from_utf8_lossy(response.body()))
+        find_response_in_sse_events(&String::from_utf8_lossy(response.body()))
             .ok_or_else(|| NoAnswer::Lost("the gateway ended the call without an answer; try again".to_owned()))?
     } else {
-        from_management(response)?
+        parse_management_api_response(response)?
     };
     // Read the text content, which holds the JSON of both successful answers and tool errors. A tool error has no
     // `structuredContent`.
@@ -39,7 +39,7 @@ pub(super) fn from_tool(response: &Response<Bytes>) -> Result<Value> {
 }
 
 /// Returns the JSON-RPC response among server-sent events. The gateway writes each message on one line.
-fn reply_in_events(events: &str) -> Option<Value> {
+fn find_response_in_sse_events(events: &str) -> Option<Value> {
     let data = events.lines().filter_map(|line| line.strip_prefix("data:"));
     data.filter_map(|data| serde_json::from_str::<Value>(data).ok()).find(|message| message.get("id").is_some())
 }
@@ -77,28 +77,28 @@ mod tests {
     #[test]
     fn management_error_keeps_status_code_and_message() {
         let body = r#"{"error": "invite_used", "message": "ask for another"}"#;
-        let refusal = refused(from_management(&response(410, "application/json", body)));
+        let refusal = refused(parse_management_api_response(&response(410, "application/json", body)));
         assert_eq!((refusal.status, refusal.to_string().as_str()), (410, "ask for another (invite_used)"));
     }
 
     #[test]
-    fn page_of_another_server_is_refused_with_a_hint_at_the_address() {
-        let refusal = refused(from_management(&response(200, "text/html", "<html>")));
+    fn html_response_is_refused_with_advice_to_check_the_address() {
+        let refusal = refused(parse_management_api_response(&response(200, "text/html", "<html>")));
         assert!(refusal.message.contains("check the address"), "{refusal}");
     }
 
     #[test]
-    fn tool_answer_is_read_from_json_and_from_events() {
+    fn tool_answer_is_parsed_from_a_json_body_or_from_server_sent_events() {
         let reply = r#"{"id": 1, "result": {"content": [{"text": "{\"ok\": true, \"created\": true}"}]}}"#;
-        assert_eq!(from_tool(&response(200, "application/json", reply)).unwrap()["created"], true);
+        assert_eq!(parse_tool_response(&response(200, "application/json", reply)).unwrap()["created"], true);
         let events = format!(": quiet\n\ndata: {{\"method\": \"notifications/progress\"}}\n\ndata: {reply}\r\n\r\n");
-        assert_eq!(from_tool(&response(200, "text/event-stream", &events)).unwrap()["created"], true);
-        assert!(from_tool(&response(200, "text/event-stream", ": quiet\n\n")).unwrap_err().is::<NoAnswer>());
+        assert_eq!(parse_tool_response(&response(200, "text/event-stream", &events)).unwrap()["created"], true);
+        assert!(parse_tool_response(&response(200, "text/event-stream", ": quiet\n\n")).unwrap_err().is::<NoAnswer>());
     }
 
     #[test]
     fn tool_errors_and_protocol_errors_are_refusals() {
-        let refusal = |reply: &str| refused(from_tool(&response(200, "application/json", reply)));
+        let refusal = |reply: &str| refused(parse_tool_response(&response(200, "application/json", reply)));
         let tool_error = |code: &str| {
             let text = serde_json::json!({"ok": false, "error": code}).to_string();
             refusal(&serde_json::json!({"result": {"content": [{"text": text}]}}).to_string())

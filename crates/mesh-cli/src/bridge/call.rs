@@ -72,7 +72,7 @@ impl<'a> Call<'a> {
             Err(failure) => {
                 // Write the failure to standard error, which editors save as the log of this MCP server.
                 let _ = writeln!(std::io::stderr(), "{}", failure.message());
-                failure.response_to(self.request)
+                failure.fallback_response(self.request)
             }
         };
         // The gateway's error has no id if the gateway refused the request before it read the body.
@@ -92,7 +92,7 @@ impl<'a> Call<'a> {
     async fn repeat_until_answered(&mut self) -> Result<Value, Failure> {
         // Set no deadline for finding the key. Reading the keychain has its own time limit, which is long enough for
         // the user to answer a password dialog while the editor starts.
-        let api = self.gateway.find_api().await.map_err(|error| Failure::no_key(&error))?;
+        let api = self.gateway.find_api().await.map_err(|error| Failure::login_failure(&error))?;
         let hold = self.gateway.hold;
         let end = if self.request.is_tool_call() {
             self.start + hold
@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_keeps_rising_when_an_attempt_counts_from_zero_again() {
+    fn reported_progress_keeps_rising_when_a_retry_restarts_its_count_at_zero() {
         let mut progress = Progress::default();
         let mut report = |offset_seconds: u64, value: u64| {
             progress.offset_seconds = offset_seconds;
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn only_unavailable_and_an_early_empty_wait_are_repeated() {
+    fn call_is_repeated_only_if_unavailable_or_if_a_wait_timed_out_early_without_messages() {
         let timed_out = json!({"ok": true, "messages": [], "timed_out": true});
         let cases = [
             (json!({"ok": false, "error": "unavailable"}), None, true),

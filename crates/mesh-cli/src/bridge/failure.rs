@@ -38,7 +38,7 @@ impl Failure {
         Failure::new("unavailable", message)
     }
 
-    pub(super) fn no_key(error: &anyhow::Error) -> Failure {
+    pub(super) fn login_failure(error: &anyhow::Error) -> Failure {
         Failure::new("unauthorized", format!("The bridge cannot log in to Conclave. Tell your user: {error:#}"))
     }
 
@@ -70,7 +70,7 @@ impl Failure {
     }
 
     /// Returns the bridge's own response to a request that the gateway did not answer.
-    pub(super) fn response_to(&self, request: &Request) -> Value {
+    pub(super) fn fallback_response(&self, request: &Request) -> Value {
         let notice = format!(
             "The connection to your team of agents failed. {} Call meshcode_whoami to try again. If that works and the \
              other meshcode tools are still missing, ask your user to reconnect this MCP server.",
@@ -111,12 +111,12 @@ impl Failure {
             }]}),
             _ => return error_response(request.id(), INTERNAL_ERROR, &self.message),
         };
-        if request.own_version().is_some() && !request.is_tool_call() {
+        if request.declared_protocol_version().is_some() && !request.is_tool_call() {
             // Forbid caching, so that the editor asks again and gets the gateway's answer.
             result["ttlMs"] = 0.into();
             result["cacheScope"] = "private".into();
         }
-        request.result_response(result)
+        request.build_result_response(result)
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
 
     #[test]
     fn failed_tool_call_is_a_tool_error_with_reason_and_remedy() {
-        let response = revoked().response_to(&request("tools/call", json!({"name": "meshcode_send"})));
+        let response = revoked().fallback_response(&request("tools/call", json!({"name": "meshcode_send"})));
         let text = response["result"]["content"][0]["text"].as_str().unwrap();
         assert_eq!(response["result"]["isError"], true);
         assert_eq!(serde_json::from_str::<Value>(text).unwrap()["error"], "unauthorized");
@@ -146,17 +146,17 @@ mod tests {
     }
 
     #[test]
-    fn failed_handshake_is_completed_in_the_version_of_the_editor() {
+    fn bridge_answers_a_failed_handshake_itself_in_the_mcp_version_that_the_editor_asked_for() {
         for (asked, answered) in [("2024-11-05", "2024-11-05"), ("1999-01-01", "2025-11-25")] {
-            let response = revoked().response_to(&request("initialize", json!({"protocolVersion": asked})));
+            let response = revoked().fallback_response(&request("initialize", json!({"protocolVersion": asked})));
             assert_eq!(response["result"]["protocolVersion"], answered);
             assert!(response["result"]["instructions"].as_str().unwrap().contains("no such key"));
         }
     }
 
     #[test]
-    fn stand_in_tool_list_of_the_stateless_version_must_not_be_cached() {
-        let response = revoked().response_to(&stateless("tools/list", json!({})));
+    fn placeholder_tool_list_is_marked_uncacheable_in_the_stateless_mcp_version() {
+        let response = revoked().fallback_response(&stateless("tools/list", json!({})));
         assert_eq!(response["result"]["tools"][0]["name"], "meshcode_whoami");
         assert_eq!(response["result"]["ttlMs"], 0);
         assert_eq!(response["result"]["resultType"], "complete");

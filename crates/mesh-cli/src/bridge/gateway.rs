@@ -35,7 +35,7 @@ pub(super) struct Gateway {
     /// The MCP version that `initialize` agreed on. Stays `None` if the editor uses the stateless MCP version, which
     /// has no `initialize`.
     pub(super) negotiated_version: RefCell<Option<String>>,
-    /// True while the editor's tool list has only the placeholder tool that [`Failure::response_to`] offers when the
+    /// True while the editor's tool list has only the placeholder tool that [`Failure::fallback_response`] offers when the
     /// gateway does not answer.
     pub(super) has_stand_in_tools: Cell<bool>,
     slot: Slot,
@@ -72,7 +72,7 @@ impl Gateway {
     }
 
     /// Remembers the editor's name, if the request states it.
-    pub(super) fn note_editor(&self, request: &Request) {
+    pub(super) fn remember_editor_name(&self, request: &Request) {
         if let Some(name) = request.editor_name() {
             self.editor.replace(name.to_owned());
         }
@@ -88,7 +88,7 @@ impl Gateway {
     /// cached.
     pub(super) async fn find_api(&self) -> Result<Api> {
         let _reading = self.reading_key.lock().await;
-        if let Some(api) = self.known_api() {
+        if let Some(api) = self.cached_api() {
             return Ok(api);
         }
         let (tx, rx) = oneshot::channel();
@@ -128,7 +128,7 @@ impl Gateway {
     /// Tells the gateway that a request is cancelled. Sends nothing in the stateless version of MCP, where closing the
     /// response already cancels the request.
     pub(super) async fn cancel(&self, request: &Request) {
-        if request.own_version().is_none() {
+        if request.declared_protocol_version().is_none() {
             let params = json!({"requestId": request.id()});
             self.notify(&json!({"jsonrpc": "2.0", "method": "notifications/cancelled", "params": params})).await;
         }
@@ -142,8 +142,8 @@ impl Gateway {
 
     /// Gives up this editor window's lease on the agent, if it holds the lease, so that another window can act as the
     /// agent.
-    pub(super) async fn free_window(&self) {
-        let Some(api) = self.known_api() else { return };
+    pub(super) async fn release_agent_lease(&self) {
+        let Some(api) = self.cached_api() else { return };
         for _ in 0..FREE_ATTEMPTS {
             match self.send(&api, Method::DELETE, Vec::new(), String::new()).await {
                 Ok(response) if !response.status().is_server_error() => return,
@@ -155,7 +155,7 @@ impl Gateway {
     /// Sends a message that comes from this bridge instead of the editor, such as a ping. Does not retry, and does not
     /// read the key from the keychain. Returns true on success.
     async fn notify(&self, message: &Value) -> bool {
-        let Some(api) = self.known_api() else { return false };
+        let Some(api) = self.cached_api() else { return false };
         let version = self.negotiated_version.borrow().clone();
         let headers = version.map(|version| ("mcp-protocol-version", version)).into_iter().collect();
         let exchange = async {
@@ -194,7 +194,7 @@ impl Gateway {
         api.send(request.body(Full::new(Bytes::from(body)))?).await
     }
 
-    fn known_api(&self) -> Option<Api> {
+    fn cached_api(&self) -> Option<Api> {
         self.api.borrow().clone()
     }
 }

@@ -79,7 +79,7 @@ impl Request {
 
     /// Returns the MCP version in the request's `_meta`. Returns `None` for the MCP versions that negotiate the version
     /// once, in the `initialize` handshake.
-    pub(super) fn own_version(&self) -> Option<&str> {
+    pub(super) fn declared_protocol_version(&self) -> Option<&str> {
         self.params()["_meta"]["io.modelcontextprotocol/protocolVersion"].as_str()
     }
 
@@ -91,9 +91,9 @@ impl Request {
     /// Returns the headers that MCP requires for this request. `negotiated` is the protocol version that `initialize`
     /// agreed on, if any.
     pub(super) fn mcp_headers(&self, negotiated: Option<&str>) -> Vec<(&'static str, String)> {
-        let Some(version) = self.own_version() else {
+        let Some(version) = self.declared_protocol_version() else {
             let version = negotiated.filter(|_| self.method() != "initialize");
-            return version.map(|version| ("mcp-protocol-version", header_text(version))).into_iter().collect();
+            return version.map(|version| ("mcp-protocol-version", encode_header_value(version))).into_iter().collect();
         };
         let name = match self.method() {
             "tools/call" | "prompts/get" => self.params()["name"].as_str(),
@@ -102,7 +102,7 @@ impl Request {
         };
         let headers =
             [("mcp-protocol-version", Some(version)), ("mcp-method", Some(self.method())), ("mcp-name", name)];
-        headers.into_iter().filter_map(|(header, value)| Some((header, header_text(value?)))).collect()
+        headers.into_iter().filter_map(|(header, value)| Some((header, encode_header_value(value?)))).collect()
     }
 
     /// Returns how long this `wait` tool call blocks if no message arrives: its `seconds` argument, but at most `hold`.
@@ -125,8 +125,8 @@ impl Request {
 
     /// Returns the response that carries `result`, which must be an object. The response has the format of the
     /// request's MCP version.
-    pub(super) fn result_response(&self, mut result: Value) -> Value {
-        if self.own_version().is_some() {
+    pub(super) fn build_result_response(&self, mut result: Value) -> Value {
+        if self.declared_protocol_version().is_some() {
             result["resultType"] = "complete".into();
         }
         json!({"jsonrpc": "2.0", "id": self.id(), "result": result})
@@ -142,7 +142,7 @@ pub(super) fn is_response(message: &Value) -> bool {
 }
 
 /// Returns text unchanged if it can stand in an HTTP header, and otherwise in the Base64 form that MCP defines.
-fn header_text(text: &str) -> String {
+fn encode_header_value(text: &str) -> String {
     let is_plain = text.bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()) && text == text.trim();
     let looks_encoded = text.starts_with("=?base64?") && text.ends_with("?=");
     if is_plain && !looks_encoded { text.to_owned() } else { format!("=?base64?{}?=", STANDARD.encode(text)) }
@@ -186,7 +186,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn handshake_request_carries_the_negotiated_version_except_for_initialize() {
+    fn requests_other_than_initialize_carry_the_mcp_version_negotiated_in_the_handshake() {
         let headers = |method| request(method, json!({})).mcp_headers(Some("2025-06-18"));
         assert_eq!(headers("tools/list"), [("mcp-protocol-version", "2025-06-18".to_owned())]);
         assert!(headers("initialize").is_empty());
@@ -194,13 +194,13 @@ pub(super) mod tests {
 
     #[test]
     fn text_that_does_not_fit_a_header_is_encoded() {
-        assert_eq!(header_text("a b"), "a b");
-        assert_eq!(header_text("é"), "=?base64?w6k=?=");
-        assert_eq!(header_text("a\n"), "=?base64?YQo=?=");
+        assert_eq!(encode_header_value("a b"), "a b");
+        assert_eq!(encode_header_value("é"), "=?base64?w6k=?=");
+        assert_eq!(encode_header_value("a\n"), "=?base64?YQo=?=");
     }
 
     #[test]
-    fn wait_lasts_its_seconds_but_no_longer_than_hold() {
+    fn wait_time_is_the_seconds_argument_capped_at_the_hold_time() {
         let time = |arguments: Value| {
             request("tools/call", json!({"arguments": arguments})).wait_time(Duration::from_secs(50)).as_secs()
         };
@@ -208,7 +208,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn shortened_wait_keeps_other_and_malformed_arguments() {
+    fn shortening_a_wait_leaves_other_arguments_and_malformed_arguments_unchanged() {
         let shortened = |params: Value| {
             request("tools/call", params).with_wait_time(Duration::from_millis(2900)).params()["arguments"].clone()
         };

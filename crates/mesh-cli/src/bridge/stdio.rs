@@ -52,7 +52,7 @@ pub(super) fn read_lines() -> Result<mpsc::Receiver<Line>> {
 }
 
 /// Starts writing standard output. The receiver completes when the [`Output`] is dropped and all lines are written.
-pub(super) fn write_lines() -> Result<(Output, oneshot::Receiver<()>)> {
+pub(super) fn start_stdout_writer() -> Result<(Output, oneshot::Receiver<()>)> {
     let (tx, mut rx) = mpsc::channel::<String>(QUEUED_LINES);
     let (written_tx, written_rx) = oneshot::channel();
     start_thread("stdout", move || {

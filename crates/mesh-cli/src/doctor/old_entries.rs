@@ -38,7 +38,7 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
     for folder in folders.filter_map(|folder| files::resolve(&folder).ok()) {
         for editor in &EDITORS {
             // Skip a file that does not parse. The doctor's workspace checks report such files.
-            let Ok(Value::Object(entries)) = entry::read_all(machine, editor, &folder) else { continue };
+            let Ok(Value::Object(entries)) = entry::read_server_entries(machine, editor, &folder) else { continue };
             let file = editor.file(machine, &folder);
             for (name, content) in entries {
                 if is_old(&name, &content) && !found.iter().any(|other| other.file == file && other.name == name) {
@@ -83,7 +83,9 @@ impl OldEntry {
         let recorded = journal.workspace(&folder).and_then(|record| record.editor(self.editor.name));
         let options = recorded.map(|record| record.options).unwrap_or_default();
         let request = Request { slot, address: login.address.clone(), folder, editor: self.editor, options };
-        setup::carry_out(machine, consent, || parts::install_instead_of(machine, program, &request, &self.name))?;
+        setup::confirm_and_apply_plan(machine, consent, || {
+            parts::install_and_delete_old_entry(machine, program, &request, &self.name)
+        })?;
         Ok(format!("replaced with an entry for {}", request.slot))
     }
 
@@ -120,7 +122,7 @@ mod tests {
     use crate::setup::tests::{Home, write};
 
     #[test]
-    fn only_entries_that_start_the_package_are_old() {
+    fn only_entries_named_after_meshcode_or_running_it_count_as_old() {
         assert!(is_old("meshcode-shop-backend", &json!({})));
         assert!(is_old("team", &json!({"command": "python3", "args": ["-m", "meshcode.server"]})));
         assert!(is_old("team", &json!({"command": "/usr/bin/meshcode"})));
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn old_entry_is_replaced_for_the_agent_that_it_names_and_comes_back_with_remove() {
+    fn setup_replaces_an_old_entry_for_the_same_agent_and_remove_restores_it() {
         let mut home = Home::new();
         home.machine.current_folder = home.project.clone();
         let request = home.request("claude-code");
@@ -143,7 +145,7 @@ mod tests {
         assert_eq!(found[0].slot(&meshworks).unwrap().to_string(), "shop/backend");
         assert!(found[0].slot(&Meshworks::new()).is_none());
 
-        Home::commit(parts::install_instead_of(&home.machine, &home.program, &request, "team")).unwrap();
+        Home::commit(parts::install_and_delete_old_entry(&home.machine, &home.program, &request, "team")).unwrap();
         assert_eq!(home.install(&request).unwrap(), "");
         assert!(find(&home.machine, &Journal::default()).is_empty());
         assert!(home.entry(&request).is_some());

@@ -68,7 +68,7 @@ pub(crate) fn edits(machine: &Machine, program: &Program, request: &Request) -> 
 }
 
 /// Reads all server entries of the editor's file for the workspace `folder`. A missing file has none.
-pub(crate) fn read_all(machine: &Machine, editor: &Editor, folder: &Path) -> Result<Value> {
+pub(crate) fn read_server_entries(machine: &Machine, editor: &Editor, folder: &Path) -> Result<Value> {
     let path = editor.file(machine, folder);
     let read = || editor.format.read(&files::read(&path)?.unwrap_or_default());
     Ok(read().map_err(|error| files::unusable(&path, &error))?[editor.servers_key].clone())
@@ -76,7 +76,7 @@ pub(crate) fn read_all(machine: &Machine, editor: &Editor, folder: &Path) -> Res
 
 /// Reads the agent's MCP server entry, which `setup` writes, from the editor's configuration file.
 pub(crate) fn read(machine: &Machine, editor: &Editor, folder: &Path, slot: &Slot) -> Result<Option<Value>> {
-    Ok(read_all(machine, editor, folder)?.get(editor.entry_name(slot)).cloned())
+    Ok(read_server_entries(machine, editor, folder)?.get(editor.entry_name(slot)).cloned())
 }
 
 /// Returns the `hold` setting of an editor's MCP server entry, if it has one: the maximum duration of a `wait` call, in

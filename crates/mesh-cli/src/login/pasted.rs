@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_address_is_refused_without_being_repeated() {
+    fn error_for_an_invalid_address_does_not_echo_the_address() {
         for pasted in
             ["", "http://", ":7080", "ftp://secret", "a:secret", "a:99999", "u:secret@a:1", "a b", "mc_secret"]
         {
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn text_that_is_no_key_is_refused_with_the_remedy() {
+    fn pasted_text_that_is_not_a_key_is_refused_with_advice() {
         for (pasted, remedy) in
             [("Bearer ", "copy"), ("ab…", "copy"), ("mc_inv_00", "join"), ("https://mesh.example", "--address")]
         {
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn invite_is_found_alone_in_a_url_and_in_a_command() {
+    fn invite_is_recognized_as_bare_text_or_inside_a_url_or_command() {
         for (pasted, expected) in [
             (" mc_inv_a.0-f\n", None),
             ("\"mc_inv_a.0-f\"", None),

@@ -28,13 +28,13 @@ struct Guest {
 impl Remembered {
     /// Reads `mesh.json`. Returns an empty value if the file does not exist or the user has no home folder.
     pub fn read() -> Result<Remembered> {
-        folder().map_or_else(|| Ok(Remembered::default()), |folder| Remembered::read_in(&folder))
+        folder().map_or_else(|| Ok(Remembered::default()), |folder| Remembered::read_from_folder(&folder))
     }
 
     /// Changes the file atomically.
     pub fn update(change: impl FnOnce(&mut Remembered)) -> Result<()> {
         let folder = folder().context("there is no folder for the configuration; set HOME or XDG_CONFIG_HOME")?;
-        Remembered::update_in(&folder, change)
+        Remembered::update_file_in_folder(&folder, change)
     }
 
     /// Returns the address to connect to. If the user has joined `slot` as a guest, this is the address saved for that
@@ -70,7 +70,7 @@ impl Remembered {
         }
     }
 
-    fn read_in(folder: &Path) -> Result<Remembered> {
+    fn read_from_folder(folder: &Path) -> Result<Remembered> {
         let path = folder.join("mesh.json");
         match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes)
@@ -80,13 +80,13 @@ impl Remembered {
         }
     }
 
-    fn update_in(folder: &Path, change: impl FnOnce(&mut Remembered)) -> Result<()> {
+    fn update_file_in_folder(folder: &Path, change: impl FnOnce(&mut Remembered)) -> Result<()> {
         let cannot_write = || format!("cannot write in {}; set XDG_CONFIG_HOME to a writable folder", folder.display());
         fs::create_dir_all(folder).with_context(cannot_write)?;
         // Without the lock, one of two commands that run at once would lose its change.
         let lock = File::create(folder.join("mesh.lock")).with_context(cannot_write)?;
         lock.lock().with_context(cannot_write)?;
-        let mut remembered = Remembered::read_in(folder)?;
+        let mut remembered = Remembered::read_from_folder(folder)?;
         change(&mut remembered);
         let mut file = tempfile::NamedTempFile::new_in(folder).with_context(cannot_write)?;
         writeln!(file, "{}", serde_json::to_string_pretty(&remembered)?).with_context(cannot_write)?;
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_of_a_slot_goes_before_the_last_login_and_the_last_invite() {
+    fn address_saved_for_an_agent_takes_precedence_over_the_last_login_and_the_last_invite() {
         let slot = Slot::new("shop", "designer").unwrap();
         let mut remembered = Remembered::default();
         assert_eq!(remembered.address(None), None);
@@ -134,12 +134,18 @@ mod tests {
         let folder = home.path().join("conclave");
         let slots = ["shop/a", "shop/b"].map(|slot| slot.parse::<Slot>().unwrap());
         for slot in &slots {
-            Remembered::update_in(&folder, |remembered| remembered.add("https://friend", Some(slot))).unwrap();
+            Remembered::update_file_in_folder(&folder, |remembered| remembered.add("https://friend", Some(slot)))
+                .unwrap();
         }
-        assert_eq!(Remembered::read_in(&folder).unwrap().guest_slots(None), slots);
+        assert_eq!(Remembered::read_from_folder(&folder).unwrap().guest_slots(None), slots);
 
         fs::write(folder.join("mesh.json"), "{").unwrap();
-        assert!(Remembered::update_in(&folder, |_| {}).unwrap_err().to_string().contains("mesh.json is damaged"));
+        assert!(
+            Remembered::update_file_in_folder(&folder, |_| {})
+                .unwrap_err()
+                .to_string()
+                .contains("mesh.json is damaged")
+        );
         assert_eq!(fs::read_to_string(folder.join("mesh.json")).unwrap(), "{");
     }
 }

@@ -79,7 +79,7 @@ impl Edit {
 
     /// Returns true if the document contains the result of this edit. An MCP server entry still counts if the user has
     /// adjusted it, but not if the user has replaced it with another server.
-    fn is_recognized(&self, document: &Value) -> bool {
+    fn result_is_recognized_in_document(&self, document: &Value) -> bool {
         match (&self.action, self.target(document)) {
             (Action::Set(Value::Object(written)), Some(found)) => {
                 IDENTIFYING_KEYS.iter().any(|key| written.get(*key).is_some_and(|value| found.get(key) == Some(value)))
@@ -120,13 +120,13 @@ impl Format {
         };
         let is_correct = self.read(&after).is_ok_and(|document| edit.is_applied(&document));
         ensure!(is_correct, "`{}` cannot be changed in this layout", edit.path.join("."));
-        Ok(in_style_of(text, &after))
+        Ok(copy_bom_and_line_endings(text, &after))
     }
 
     /// Reverts `edit` in `text`, which the user has changed since the edit was made. Restores the value that `original`
     /// had at the edited place.
     pub(super) fn undo(self, text: &str, edit: &Edit, original: &str) -> Result<String> {
-        if !edit.is_recognized(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
+        if !edit.result_is_recognized_in_document(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
             return Ok(text.to_owned());
         }
         let before = plain(text);
@@ -141,13 +141,13 @@ impl Format {
             _ => bail!("this format does not support the change of `{}`", edit.path.join(".")),
         };
         ensure!(self.read(&after).is_ok(), "`{}` cannot be removed from this layout", edit.path.join("."));
-        Ok(in_style_of(text, &after))
+        Ok(copy_bom_and_line_endings(text, &after))
     }
 }
 
 /// Returns the fields of a server's entry in the order for the configuration file: `type`, then the `IDENTIFYING_KEYS`,
 /// then all others.
-pub(super) fn in_reading_order(entry: &Map<String, Value>) -> Vec<(&String, &Value)> {
+pub(super) fn fields_in_output_order(entry: &Map<String, Value>) -> Vec<(&String, &Value)> {
     let mut fields: Vec<_> = entry.iter().collect();
     let rank = |key: &str| IDENTIFYING_KEYS.iter().position(|other| *other == key).unwrap_or(usize::MAX);
     fields.sort_by_key(|(key, _)| (*key != "type", rank(key)));
@@ -164,7 +164,7 @@ fn join_lines<'a>(lines: impl Iterator<Item = &'a str>) -> String {
 
 /// Returns `changed` in the style of `model`: with the same byte order mark and the same line endings. The result has
 /// no final line ending if `model` lacks one.
-fn in_style_of(model: &str, changed: &str) -> String {
+fn copy_bom_and_line_endings(model: &str, changed: &str) -> String {
     let body = model.trim_start_matches(BYTE_ORDER_MARK);
     let mut result = model[..model.len() - body.len()].to_owned();
     let endings: Vec<&str> = body

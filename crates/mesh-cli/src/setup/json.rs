@@ -5,7 +5,7 @@ use jsonc_parser::ParseOptions;
 use jsonc_parser::cst::{CstInputValue, CstNode, CstObject, CstObjectProp, CstRootNode};
 use serde_json::Value;
 
-use super::edit::in_reading_order;
+use super::edit::fields_in_output_order;
 
 /// Allows comments and trailing commas, but no other extensions of JSON. No editor accepts more, so a file that this
 /// parser rejects is also invalid for the editor.
@@ -137,7 +137,7 @@ fn input(value: &Value) -> CstInputValue {
         Value::String(text) => CstInputValue::String(text.clone()),
         Value::Array(elements) => CstInputValue::Array(elements.iter().map(input).collect()),
         Value::Object(fields) => CstInputValue::Object(
-            in_reading_order(fields).into_iter().map(|(key, value)| (key.clone(), input(value))).collect(),
+            fields_in_output_order(fields).into_iter().map(|(key, value)| (key.clone(), input(value))).collect(),
         ),
     }
 }

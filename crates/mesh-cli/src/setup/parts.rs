@@ -19,7 +19,7 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
     let Request { slot, folder, editor, .. } = request;
     ensure!(!folder.exists() || folder.is_dir(), "{} is not a folder; name another one with --dir", folder.display());
     let mut plan = Plan::new(machine)?;
-    let mut record = take_record(&mut plan, folder).unwrap_or_else(|| WorkspaceRecord {
+    let mut record = take_workspace_record(&mut plan, folder).unwrap_or_else(|| WorkspaceRecord {
         folder: folder.clone(),
         meshwork: slot.mesh.clone(),
         agent: slot.agent.clone(),
@@ -55,7 +55,12 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
 }
 
 /// Plans what [`install`] does, and the deletion of the entry `name` from the editor's file.
-pub(crate) fn install_instead_of(machine: &Machine, program: &Program, request: &Request, name: &str) -> Result<Plan> {
+pub(crate) fn install_and_delete_old_entry(
+    machine: &Machine,
+    program: &Program,
+    request: &Request,
+    name: &str,
+) -> Result<Plan> {
     let Request { slot, folder, editor, .. } = request;
     let mut plan = install(machine, program, request)?;
     if name != editor.entry_name(slot) {
@@ -68,9 +73,9 @@ pub(crate) fn install_instead_of(machine: &Machine, program: &Program, request: 
 }
 
 /// Returns a plan that records `editor` as the editor last used in `folder`. The editor must already be set up there.
-pub(crate) fn mark_as_last(machine: &Machine, folder: &Path, editor: &Editor) -> Result<Plan> {
+pub(crate) fn mark_editor_as_last_used(machine: &Machine, folder: &Path, editor: &Editor) -> Result<Plan> {
     let mut plan = Plan::new(machine)?;
-    if let Some(mut record) = take_record(&mut plan, folder) {
+    if let Some(mut record) = take_workspace_record(&mut plan, folder) {
         record.editors.sort_by_key(|other| other.name == editor.name);
         put_record(&mut plan, record)?;
     }
@@ -81,7 +86,7 @@ pub(crate) fn mark_as_last(machine: &Machine, folder: &Path, editor: &Editor) ->
 /// undoes the changes that its editors share: the workspace file and the instructions.
 pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor>) -> Result<Plan> {
     let mut plan = Plan::new(machine)?;
-    let Some(mut record) = take_record(&mut plan, folder) else { return Ok(plan) };
+    let Some(mut record) = take_workspace_record(&mut plan, folder) else { return Ok(plan) };
     record.editors.retain(|other| editor.is_some_and(|editor| other.name != editor.name));
     let mut owners = Vec::new();
     for (owner, _) in plan.journal.files.values().flat_map(|file| file.edits.iter().rev()) {
@@ -104,7 +109,7 @@ fn owner(folder: &Path, part: Part) -> Owner {
     Owner { workspace: folder.to_owned(), part }
 }
 
-fn take_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceRecord> {
+fn take_workspace_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceRecord> {
     let index = plan.journal.workspaces.iter().position(|record| record.folder == folder)?;
     Some(plan.journal.workspaces.remove(index))
 }

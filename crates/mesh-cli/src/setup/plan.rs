@@ -78,7 +78,8 @@ impl Plan {
             by_path.entry(files::resolve(&file.path)?).or_insert((file.format, Vec::new())).1.extend(file.edits);
         }
         for (path, (format, edits)) in by_path {
-            self.replace_in_file(&path, format, owner, &edits).map_err(|error| files::unusable(&path, &error))?;
+            self.replace_owner_edits_in_file(&path, format, owner, &edits)
+                .map_err(|error| files::unusable(&path, &error))?;
         }
         Ok(())
     }
@@ -134,7 +135,13 @@ impl Plan {
         self.changes.iter().filter(move |(_, change)| change.step == step && change.before != change.after)
     }
 
-    fn replace_in_file(&mut self, path: &Path, format: Format, owner: &Owner, wanted: &[Edit]) -> Result<()> {
+    fn replace_owner_edits_in_file(
+        &mut self,
+        path: &Path,
+        format: Format,
+        owner: &Owner,
+        wanted: &[Edit],
+    ) -> Result<()> {
         let current = self.read(path)?;
         let known = self.journal.files.remove(path);
         let is_first_edit = known.is_none();
@@ -162,7 +169,7 @@ impl Plan {
         let permissions = fs::metadata(path).ok().map(|metadata| metadata.permissions());
         ensure!(after == current || !permissions.as_ref().is_some_and(Permissions::readonly), "the file is read-only");
         if is_first_edit && current.is_some() {
-            let copy = unused_copy_path(path);
+            let copy = unused_backup_path(path);
             self.stage(&copy, current, permissions.clone(), Step::CreateCopy)?;
             record.copy = Some(copy);
         }
@@ -252,7 +259,7 @@ fn edit_in_place(
 }
 
 /// Returns `FILE.before-conclave`, with a number at the end if a file of that name exists.
-fn unused_copy_path(path: &Path) -> PathBuf {
+fn unused_backup_path(path: &Path) -> PathBuf {
     let first = path.with_added_extension("before-conclave");
     let mut candidate = first.clone();
     let mut number = 1;

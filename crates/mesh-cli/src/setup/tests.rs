@@ -60,7 +60,7 @@ impl Home {
     }
 
     /// Returns a request that sets up `editor` for `agent` of the team `shop`, in the agent's own workspace folder.
-    pub(crate) fn own_request(&self, editor: &str, agent: &str) -> Request {
+    pub(crate) fn request_for_agent_workspace(&self, editor: &str, agent: &str) -> Request {
         let slot = Slot::new("shop", agent).unwrap();
         Request { folder: self.machine.workspace_folder(&slot, None).unwrap(), slot, ..self.request(editor) }
     }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, anyhow};
 use serde_json::{Map, Value};
 use toml_edit::{Document, DocumentMut, Item, Key, Table};
 
-use super::edit::in_reading_order;
+use super::edit::fields_in_output_order;
 use super::files::line_at;
 
 pub(super) fn read(text: &str) -> Result<Value> {
@@ -12,7 +12,7 @@ pub(super) fn read(text: &str) -> Result<Value> {
 }
 
 pub(super) fn set(text: &str, table: &str, name: &str, entry: &Map<String, Value>) -> Result<String> {
-    let fields = in_reading_order(entry).into_iter().map(|(key, value)| (key.as_str(), to_toml(value)));
+    let fields = fields_in_output_order(entry).into_iter().map(|(key, value)| (key.as_str(), to_toml(value)));
     put(text, table, name, Item::Table(fields.collect()))
 }
 
@@ -95,7 +95,7 @@ fn append(text: &str, table: &str, name: &str, entry: Item) -> String {
 /// Keeps the lines above the header of a removed table, by attaching them to the next header or to the end of the file.
 /// toml_edit would delete these lines with the table, but the user wrote them.
 fn keep_comments_above(removed: &Table, document: &mut DocumentMut) {
-    let above = lines_above(removed);
+    let above = text_above_table_header(removed);
     // Drop the last empty line, which `append` added as a separator before the table.
     let kept = above.strip_suffix('\n').filter(|rest| rest.is_empty() || rest.ends_with('\n')).unwrap_or(above);
     let mut later = Vec::new();
@@ -107,7 +107,7 @@ fn keep_comments_above(removed: &Table, document: &mut DocumentMut) {
     match later.into_iter().min() {
         Some(next) => for_each_table(document, &mut |table| {
             if table.position() == Some(next) {
-                let lines = format!("{kept}{}", lines_above(table));
+                let lines = format!("{kept}{}", text_above_table_header(table));
                 table.decor_mut().set_prefix(lines);
             }
         }),
@@ -118,7 +118,7 @@ fn keep_comments_above(removed: &Table, document: &mut DocumentMut) {
     }
 }
 
-fn lines_above(table: &Table) -> &str {
+fn text_above_table_header(table: &Table) -> &str {
     table.decor().prefix().and_then(|prefix| prefix.as_str()).unwrap_or_default()
 }
 

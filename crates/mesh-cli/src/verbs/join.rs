@@ -47,7 +47,7 @@ pub(crate) async fn run(args: JoinArgs, address: Option<&str>) -> Result<()> {
 impl Join {
     async fn store_key(&self) -> Result<()> {
         let unfinished = Entry::for_unfinished_join(&self.address);
-        let request_id = self.stored_request_id(&unfinished).map_err(|error| {
+        let request_id = self.store_or_reuse_request_id(&unfinished).map_err(|error| {
             anyhow!(
                 "{error:#}\nremedy: the invite was not used; without a keychain, run `{} join INVITE --print-key` and \
                  put the key in {KEY_VARIABLE}",
@@ -84,7 +84,7 @@ impl Join {
     /// Returns the request id for redeeming the invite, after writing it to the keychain. The write also proves that
     /// the keychain is writable. Reuses the id of an interrupted `join` with the same invite, because the gateway
     /// answers a repeated id with the same key.
-    fn stored_request_id(&self, unfinished: &Entry) -> Result<String> {
+    fn store_or_reuse_request_id(&self, unfinished: &Entry) -> Result<String> {
         let prefix = format!("{} ", self.invite);
         let earlier = unfinished.read()?.and_then(|stored| stored.strip_prefix(&prefix).map(str::to_owned));
         let request_id = earlier.map_or_else(random_id, Ok)?;

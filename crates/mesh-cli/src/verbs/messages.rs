@@ -19,7 +19,7 @@ pub(crate) struct SendArgs {
     #[arg(value_parser = parse_mesh)]
     mesh: String,
     /// Sender and recipient; the recipient is an agent, MESH/AGENT in a linked meshwork, or * for all agents
-    #[arg(value_name = "FROM:TO", value_parser = parse_route)]
+    #[arg(value_name = "FROM:TO", value_parser = parse_sender_and_recipient)]
     route: Route,
     /// Text of the message; put -- before a text that starts with a hyphen
     #[arg(required = true)]
@@ -98,7 +98,7 @@ async fn follow(api: &Api, path: &str, mut page: Value, output: Output) -> Resul
     }
 }
 
-fn parse_route(text: &str) -> Result<Route> {
+fn parse_sender_and_recipient(text: &str) -> Result<Route> {
     let (from, to) = text.split_once(':').context("write FROM:TO, such as lead:backend")?;
     ensure!(
         to == "*" || parse_agent(to).is_ok() || to.parse::<Slot>().is_ok(),
@@ -141,10 +141,13 @@ mod tests {
     #[test]
     fn route_needs_an_agent_and_a_recipient() {
         for to in ["backend", "*", "blog/writer"] {
-            assert_eq!(parse_route(&format!("lead:{to}")).unwrap(), Route { from: "lead".into(), to: to.into() });
+            assert_eq!(
+                parse_sender_and_recipient(&format!("lead:{to}")).unwrap(),
+                Route { from: "lead".into(), to: to.into() }
+            );
         }
         for text in ["lead", "lead:", ":backend", "*:backend", "lead:a:b"] {
-            assert!(parse_route(text).is_err(), "{text}");
+            assert!(parse_sender_and_recipient(text).is_err(), "{text}");
         }
     }
 

@@ -36,10 +36,10 @@ async fn live_agents(api: &Api, me: &Value) -> Result<Vec<Value>> {
     let names = elements(&meshworks).iter().filter_map(|meshwork| meshwork["name"].as_str());
     let boards = stream::iter(names).map(|mesh| async move { api.get(&format!("/meshworks/{mesh}/board")).await });
     let boards: Vec<Value> = boards.buffered(CONCURRENT_BOARDS).try_collect().await?;
-    Ok(boards.iter().flat_map(live_agents_on).collect())
+    Ok(boards.iter().flat_map(list_live_agents).collect())
 }
 
-fn live_agents_on(board: &Value) -> Vec<Value> {
+fn list_live_agents(board: &Value) -> Vec<Value> {
     let live = elements(&board["agents"]).iter().filter(|agent| agent["status"] != "offline");
     let row = |agent: &Value| {
         json!({
@@ -71,7 +71,7 @@ mod tests {
     #[test]
     fn offline_agents_are_not_listed_as_live() {
         let agents = json!([{"name": "a", "status": "offline"}, {"name": "b", "status": "waiting", "client": "codex"}]);
-        let live = live_agents_on(&json!({"meshwork": "shop", "agents": agents}));
+        let live = list_live_agents(&json!({"meshwork": "shop", "agents": agents}));
         assert_eq!(live, [json!({"meshwork": "shop", "agent": "b", "status": "waiting", "client": "codex"})]);
     }
 }

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_name_is_answered_with_the_nearest_and_the_real_ones() {
+    fn hint_for_an_unknown_name_suggests_the_closest_name_and_lists_all_existing_names() {
         let meshworks = [json!({"name": "shop", "agents": ["backend", "lead"]}), json!({"name": "blog"})];
         let hint = |mesh, agent| hint(&meshworks, mesh, &[agent]);
         assert_eq!(hint("shpo", "lead").unwrap(), "Did you mean shop? The meshworks are: shop, blog.");

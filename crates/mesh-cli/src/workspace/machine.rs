@@ -37,7 +37,7 @@ impl Machine {
         Machine {
             home: home.to_owned(),
             current_folder: home.to_owned(),
-            journal: journal_in(&application_settings),
+            journal: setup_journal_path(&application_settings),
             application_settings,
             cline_settings: home.join(".cline/data/settings/cline_mcp_settings.json"),
             search_path: None,
@@ -54,7 +54,8 @@ impl Machine {
         if let Some(folder) = path("APPDATA").filter(|_| cfg!(windows)) {
             machine.application_settings = folder;
         }
-        machine.journal = journal_in(path("XDG_CONFIG_HOME").as_deref().unwrap_or(&machine.application_settings));
+        machine.journal =
+            setup_journal_path(path("XDG_CONFIG_HOME").as_deref().unwrap_or(&machine.application_settings));
         if let Some(file) = path("CLINE_MCP_SETTINGS_PATH") {
             machine.cline_settings = file;
         }
@@ -87,7 +88,7 @@ impl Machine {
     }
 }
 
-fn journal_in(settings: &Path) -> PathBuf {
+fn setup_journal_path(settings: &Path) -> PathBuf {
     settings.join("conclave").join("mesh-setup.json")
 }
 

@@ -66,7 +66,7 @@ pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Re
             end_lease(agent, lease, transaction);
             // Record the old editor window as dismissed. Otherwise that window would take the agent's lease again
             // before the new editor has started.
-            transaction.put_for(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
+            transaction.put_with_ttl(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
         }
         Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))
     });

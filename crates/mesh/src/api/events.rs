@@ -160,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    fn seen_by_owner_and_guest(kind: Kind) -> [usize; 2] {
+    fn owner_and_guest_event_counts(kind: Kind) -> [usize; 2] {
         let event = Event { kind: Some(kind), ..Event::default() };
         [None, Some("guest")].map(|reader| convert(&event, reader).len())
     }
@@ -169,10 +169,10 @@ mod tests {
     fn guests_see_no_notes_prompts_members_or_links() {
         let change = |key: &str| Kind::EntryChange(EntryChange { key: key.into(), ..EntryChange::default() });
         for key in ["memory/ann/k", "prompts/ann", "board/members/1", "invites/1", "board/links/other"] {
-            assert_eq!(seen_by_owner_and_guest(change(key)), [1, 0], "{key}");
+            assert_eq!(owner_and_guest_event_counts(change(key)), [1, 0], "{key}");
         }
-        assert_eq!(seen_by_owner_and_guest(change("board/agents/ann")), [1, 1]);
-        assert_eq!(seen_by_owner_and_guest(change("receipts/ann/last")), [0, 0]);
+        assert_eq!(owner_and_guest_event_counts(change("board/agents/ann")), [1, 1]);
+        assert_eq!(owner_and_guest_event_counts(change("receipts/ann/last")), [0, 0]);
     }
 
     #[test]
@@ -182,7 +182,7 @@ mod tests {
         {
             let body = json!({"from": from, "to": [to]}).to_string().into();
             let message = Message { r#type: "mesh.message".into(), body, ..Message::default() };
-            assert_eq!(seen_by_owner_and_guest(Kind::Message(message)), [1, seen], "{from} to {to}");
+            assert_eq!(owner_and_guest_event_counts(Kind::Message(message)), [1, seen], "{from} to {to}");
         }
     }
 }

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::body::Fields;
 use super::join_page;
 use super::members::revoke_room_key;
-use crate::caller::{Caller, identify, last_part};
+use crate::caller::{Caller, identify, last_path_segment};
 use crate::error::{Code, Error, Result};
 use crate::limits::MAX_ROLE_BYTES;
 use crate::meshwork::Meshwork;
@@ -39,7 +39,7 @@ fn days(count: u64) -> Duration {
 }
 
 fn save(number: u32, invite: &Invite, transaction: &mut Transaction) {
-    transaction.put_for(&key::invite(number), invite, days(MAX_DAYS));
+    transaction.put_with_ttl(&key::invite(number), invite, days(MAX_DAYS));
 }
 
 pub(super) fn expiry_of(invite: &Invite) -> String {
@@ -56,7 +56,7 @@ pub(super) async fn create(caller: &Caller, meshwork: &str, mut body: Fields, ba
     let meshwork = caller.open(meshwork).await?;
     let role = role.as_deref().unwrap_or("guest");
     let added = meshwork.change_board(|board, transaction| {
-        manage::plan_agent(board, &agent, role, transaction)?;
+        manage::add_agent_if_missing(board, &agent, role, transaction)?;
         Ok(board.agents.get(&agent).map_or(role, |existing| &existing.value.role).to_owned())
     });
     let role = added.await?;
@@ -70,7 +70,7 @@ pub(super) async fn create(caller: &Caller, meshwork: &str, mut body: Fields, ba
         ..Default::default()
     };
     let created = meshwork.room.call(request).await?;
-    let number = number_of(&created.name)?;
+    let number = parse_room_key_number(&created.name)?;
     let expires = now().seconds + lifetime.as_secs() as i64;
     let invite = Invite { agent, role, state: InviteState::Open, expires, key_days };
     let mut transaction = Transaction::default();
@@ -149,7 +149,7 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
             InviteState::Open => {
                 let member = Member { display_name: display_name.clone(), agent: agent.clone() };
                 transaction.require(&key::invite(number), revision);
-                transaction.put_for(&key::member(number), &member, invite.key_days.map(days));
+                transaction.put_with_ttl(&key::member(number), &member, invite.key_days.map(days));
                 save(number, &Invite { state: InviteState::Used, ..invite }, &mut transaction);
             }
         }
@@ -172,16 +172,18 @@ pub(super) async fn find(shared: &Arc<Shared>, text: &str) -> Result<(Room, u32,
     if caller.credential() != CredentialKind::Invite {
         return Err(not_an_invite());
     }
-    let (room, number) =
-        (Room::new(shared, &last_part(&caller.project), &last_part(&caller.room)), number_of(&caller.source)?);
+    let (room, number) = (
+        Room::new(shared, &last_path_segment(&caller.project), &last_path_segment(&caller.room)),
+        parse_room_key_number(&caller.source)?,
+    );
     match room.get::<Invite>(&key::invite(number)).await?.ok_or_else(not_an_invite)?.value {
         Invite { state: InviteState::Revoked, .. } => Err(gone()),
         invite => Ok((room, number, invite)),
     }
 }
 
-fn number_of(room_key: &str) -> Result<u32> {
-    last_part(room_key).parse().map_err(|_| Error::unavailable("the cluster named a room key without a number"))
+fn parse_room_key_number(room_key: &str) -> Result<u32> {
+    last_path_segment(room_key).parse().map_err(|_| Error::unavailable("the cluster named a room key without a number"))
 }
 
 pub(super) fn gone() -> Error {

@@ -4,7 +4,7 @@ use conclave_proto::v1::ListRoomsRequest;
 use futures::{StreamExt, TryStreamExt, stream};
 use serde_json::{Value, json};
 
-use crate::caller::{Caller, last_part};
+use crate::caller::{Caller, last_path_segment};
 use crate::error::{Code, Result};
 use crate::limits::MAX_AGENTS;
 use crate::records::{ANNOTATION, key};
@@ -39,7 +39,7 @@ pub(super) async fn list(caller: &Caller) -> Result<Answer> {
             Err(error) if error.code == Code::MeshworkUnknown => Vec::new(),
             opened => opened.map(|_| vec![only.clone()])?,
         },
-        None => owned_by(caller).await?,
+        None => meshworks_owned_by_caller(caller).await?,
     };
     let rooms: Vec<Room> = names.iter().map(|name| caller.room(name)).collect();
     let described = stream::iter(rooms).map(describe).buffered(CONCURRENT_LISTINGS);
@@ -48,13 +48,13 @@ pub(super) async fn list(caller: &Caller) -> Result<Answer> {
 }
 
 /// Returns the sorted names of the project's rooms that are annotated as the caller's meshworks.
-async fn owned_by(caller: &Caller) -> Result<Vec<String>> {
+async fn meshworks_owned_by_caller(caller: &Caller) -> Result<Vec<String>> {
     let (shared, mut names, mut page_token) = (&caller.shared, Vec::new(), String::new());
     loop {
         let request = ListRoomsRequest { page_size: ROOMS_PER_PAGE, page_token, ..Default::default() };
         let page = shared.call(&shared.token(&caller.project)?, request).await?;
         let owned = page.rooms.iter().filter(|room| room.annotations.get(ANNOTATION) == Some(&caller.name));
-        names.extend(owned.map(|room| last_part(&room.name)));
+        names.extend(owned.map(|room| last_path_segment(&room.name)));
         page_token = page.next_page_token;
         if page_token.is_empty() {
             names.sort();

@@ -67,7 +67,7 @@ impl Inbox {
 
     /// True if this page of messages should end a `wait` call. Messages that the editor window has already received
     /// twice do not end the call. Otherwise a model that never confirms its messages would call `wait` in a tight loop.
-    pub fn is_woken_by(&self, page: &Page) -> bool {
+    pub fn should_page_end_wait(&self, page: &Page) -> bool {
         page.last_id().is_some_and(|id| id > self.given_twice)
     }
 
@@ -99,17 +99,17 @@ impl Board {
     /// editor has already received all of it twice, returns a page of newer messages instead. Otherwise an AI model
     /// that never confirms messages would never see the newer ones.
     pub fn unconfirmed(&self, agent: &str, inbox: &Inbox) -> Page {
-        let oldest = Page::of(self.letters_for(agent, inbox.confirmed), WAIT_MESSAGES);
-        if !oldest.more || inbox.is_woken_by(&oldest) {
+        let oldest = Page::of(self.letters_for_agent(agent, inbox.confirmed), WAIT_MESSAGES);
+        if !oldest.more || inbox.should_page_end_wait(&oldest) {
             return oldest;
         }
-        let newer = Page::of(self.letters_for(agent, inbox.given_twice), WAIT_MESSAGES);
+        let newer = Page::of(self.letters_for_agent(agent, inbox.given_twice), WAIT_MESSAGES);
         if newer.letters.is_empty() { oldest } else { Page { skips: true, ..newer } }
     }
 
     /// Returns the number of messages that the agent has not been given.
     pub fn unread(&self, agent: &str) -> usize {
-        self.letters_for(agent, self.given(agent)).count()
+        self.letters_for_agent(agent, self.given(agent)).count()
     }
 
     /// Returns the kept messages that the agent sent or was sent, oldest first.
@@ -121,7 +121,7 @@ impl Board {
         self.letters.get(&id)
     }
 
-    fn letters_for<'a>(&'a self, agent: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
+    fn letters_for_agent<'a>(&'a self, agent: &'a str, after: u64) -> impl Iterator<Item = &'a Letter> {
         let letters = self.letters.range((Excluded(after), Unbounded)).map(|(_, letter)| letter);
         letters.filter(move |letter| self.is_for(letter, agent))
     }
@@ -158,13 +158,13 @@ impl Board {
     }
 
     /// Refuses a message to `to` if too many messages await confirmation. No unconfirmed message is ever dropped.
-    pub fn check_space_for(&self, to: &str) -> Result<()> {
+    pub fn check_inbox_has_space(&self, to: &str) -> Result<()> {
         let full = |holder: &str, limit: usize, remedy: &str| {
             let message = format!("{holder} has {limit} messages that were not confirmed; {remedy}");
             Err(Error::new(Code::InboxFull, message).with("limit", limit))
         };
         let unconfirmed =
-            |agent| self.letters_for(agent, self.confirmed(agent)).filter(|l| l.envelope.to == to).count();
+            |agent| self.letters_for_agent(agent, self.confirmed(agent)).filter(|l| l.envelope.to == to).count();
         if to == EVERYBODY {
             let mut slowest = self.slowest_readers().into_iter().map(|(_, agent)| agent);
             if let Some(agent) = slowest.find(|agent| unconfirmed(agent) >= MAX_UNCONFIRMED_BROADCASTS) {
@@ -188,7 +188,7 @@ impl Board {
     }
 
     /// Returns the id of the message whose routing record (its envelope) is stored under `name`.
-    pub fn letter_id(&self, name: &str) -> Option<u64> {
+    pub fn message_id_by_envelope_name(&self, name: &str) -> Option<u64> {
         self.letter_ids.get(name).copied()
     }
 
@@ -199,7 +199,13 @@ impl Board {
         let (from, to) = (message.from.clone(), message.to[0].clone());
         let bytes = body.len();
         transaction.post("mesh.message", body);
-        transaction.put_after_post(&key::envelope(&name), |offset| Envelope { from, to, bytes, offset, origin });
+        transaction.put_with_offset_from_post(&key::envelope(&name), |offset| Envelope {
+            from,
+            to,
+            bytes,
+            offset,
+            origin,
+        });
         transaction.put(&key::message(&name), message);
         transaction.envelope_name = Some(name);
         for letter in self.forgettable() {

@@ -69,22 +69,22 @@ fn changes_wake_only_the_agents_that_they_concern() {
 }
 
 #[test]
-fn message_given_twice_no_longer_ends_a_wait_of_the_same_window() {
+fn message_delivered_twice_to_an_editor_no_longer_wakes_that_editors_wait_call() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let id = scene.send("ann", "bob", 1);
     let mut inbox = scene.board.inbox("bob", "w");
     let page = scene.board.unconfirmed("bob", &inbox);
     for _ in 0..2 {
-        assert!(inbox.is_woken_by(&page));
+        assert!(inbox.should_page_end_wait(&page));
         inbox.give(id);
     }
-    assert!(!inbox.is_woken_by(&page));
+    assert!(!inbox.should_page_end_wait(&page));
     scene.put("board/inboxes/bob", json!(inbox));
-    assert!(scene.board.inbox("bob", "another window").is_woken_by(&page));
+    assert!(scene.board.inbox("bob", "another window").should_page_end_wait(&page));
 }
 
 #[test]
-fn confirmation_stops_at_the_last_message_that_was_given() {
+fn inbox_confirms_no_further_than_the_last_message_given_to_the_agent() {
     let mut inbox = Inbox::default();
     inbox.give(5);
     inbox.confirm(9);
@@ -118,32 +118,32 @@ fn old_messages_are_forgotten_only_once_confirmed() {
 fn full_inbox_refuses_messages_for_that_agent_only() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let ids: Vec<_> = (0..MAX_INBOX_MESSAGES).map(|_| scene.send("ann", "bob", 1)).collect();
-    assert_eq!(scene.board.check_space_for("bob").unwrap_err().code, Code::InboxFull);
-    assert!(scene.board.check_space_for("ann").is_ok());
+    assert_eq!(scene.board.check_inbox_has_space("bob").unwrap_err().code, Code::InboxFull);
+    assert!(scene.board.check_inbox_has_space("ann").is_ok());
     scene.confirm("bob", ids[0]);
-    assert!(scene.board.check_space_for("bob").is_ok());
+    assert!(scene.board.check_inbox_has_space("bob").is_ok());
 }
 
 #[test]
-fn absent_agent_stops_broadcasts_but_not_messages_by_name() {
+fn agent_that_never_confirms_blocks_further_broadcasts_but_not_messages_to_a_named_agent() {
     let mut scene = Scene::with_agents(&["ann", "bob", "absent"]);
     let ids: Vec<_> = (0..MAX_UNCONFIRMED_BROADCASTS).map(|_| scene.send("ann", "*", 1)).collect();
     scene.confirm("bob", scene.revision);
-    assert!(scene.board.check_space_for("*").unwrap_err().message.starts_with("absent has 5000 messages"));
-    assert!(scene.board.check_space_for("bob").is_ok() && scene.forgettable().is_empty());
+    assert!(scene.board.check_inbox_has_space("*").unwrap_err().message.starts_with("absent has 5000 messages"));
+    assert!(scene.board.check_inbox_has_space("bob").is_ok() && scene.forgettable().is_empty());
     scene.confirm("absent", ids[0]);
-    assert!(scene.board.check_space_for("*").is_ok());
+    assert!(scene.board.check_inbox_has_space("*").is_ok());
     assert_eq!(scene.forgettable(), [ids[0]]);
 }
 
 #[test]
-fn window_that_never_confirms_still_gets_new_messages() {
+fn agent_that_never_confirms_its_messages_still_gets_new_ones() {
     let mut scene = Scene::with_agents(&["ann", "bob"]);
     let [first, second] = [30 << 10; 2].map(|bytes| scene.send("ann", "bob", bytes));
     let mut inbox = scene.board.inbox("bob", "w");
     let pages = [(); 5].map(|()| {
         let page = scene.board.unconfirmed("bob", &inbox);
-        let seen = (page.last_id().unwrap(), page.skips, inbox.is_woken_by(&page));
+        let seen = (page.last_id().unwrap(), page.skips, inbox.should_page_end_wait(&page));
         inbox.give(seen.0);
         seen
     });

@@ -64,7 +64,7 @@ impl Argument {
             (_, _, Some(choices), _) if !choices.iter().any(|choice| choice == text) => {
                 Err(format!("must be one of {}", choices.join(", ")))
             }
-            (.., Some(Pattern::Name)) if !names::is_valid(text) => {
+            (.., Some(Pattern::Name)) if !names::is_valid_name(text) => {
                 Err("must be 1 to 63 lower case letters, digits or hyphens, with no hyphen at either end".to_owned())
             }
             _ => Ok(()),

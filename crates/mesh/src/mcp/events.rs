@@ -12,7 +12,7 @@ use http::{Response, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use crate::slots::next_slot;
+use crate::slots::round_up_to_timer_slot;
 use crate::web::{self, Body};
 
 /// Time after a request's arrival for which the server waits to answer with plain JSON. If the call takes longer, the
@@ -45,8 +45,9 @@ impl RunningCall {
         {
             return web::json(StatusCode::OK, &response);
         }
-        let mut ticks = tokio::time::interval_at(next_slot(arrival + KEEP_ALIVE_PERIOD), KEEP_ALIVE_PERIOD);
-        // `next_slot` aligns this timer with other timers, so that they fire together. Unlike `Delay`, `Skip` keeps
+        let mut ticks =
+            tokio::time::interval_at(round_up_to_timer_slot(arrival + KEEP_ALIVE_PERIOD), KEEP_ALIVE_PERIOD);
+        // `round_up_to_timer_slot` aligns this timer with other timers, so that they fire together. Unlike `Delay`, `Skip` keeps
         // that alignment after a late tick.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let response = Some(FuturesUnordered::from_iter([self.response]));
@@ -125,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn slow_call_gets_a_comment_within_a_second_and_every_15_seconds() {
+    async fn slow_call_gets_a_keep_alive_comment_within_a_second_and_then_every_15_seconds() {
         let (content_type, chunks) = chunks(20_000, None).await;
         assert_eq!(content_type, "text/event-stream");
         let last = "event: message\ndata: \"done\"\n\n";

@@ -69,7 +69,7 @@ pub(super) fn opening(
     session_id: Option<&SessionId>,
     client_in_body: Option<&str>,
 ) -> Result<Opening, Error> {
-    let window = visible_text(&request.headers, WINDOW, MAX_WINDOW_CHARS)?;
+    let window = read_visible_ascii_header(&request.headers, WINDOW, MAX_WINDOW_CHARS)?;
     let name_in = |value: &HeaderValue| clean_client_name(&String::from_utf8_lossy(value.as_bytes()));
     let client = (request.headers.get(CLIENT).and_then(name_in))
         .or_else(|| clean_client_name(client_in_body?))
@@ -87,11 +87,11 @@ pub(super) fn opening(
 
 /// Returns the value of the `Conclave-Call` header, an id that lets the gateway recognize a retry of a call.
 pub(super) fn call_id(request: &Parts) -> Result<Option<String>, Error> {
-    visible_text(&request.headers, CALL, MAX_CALL_CHARS)
+    read_visible_ascii_header(&request.headers, CALL, MAX_CALL_CHARS)
 }
 
 /// Returns true if `Accept` names server-sent events. A wildcard does not count, so that curl gets plain JSON.
-pub(super) fn accepts_events(headers: &HeaderMap) -> bool {
+pub(super) fn accepts_server_sent_events(headers: &HeaderMap) -> bool {
     let values = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
     values.flat_map(|value| value.split(',')).any(|range| {
         let mut parts = range.split(';').map(str::trim);
@@ -108,7 +108,7 @@ fn hold(request: &Parts) -> Result<Duration, Error> {
     }
 }
 
-fn visible_text(headers: &HeaderMap, name: &str, max_chars: usize) -> Result<Option<String>, Error> {
+fn read_visible_ascii_header(headers: &HeaderMap, name: &str, max_chars: usize) -> Result<Option<String>, Error> {
     let Some(bytes) = headers.get(name).map(HeaderValue::as_bytes) else { return Ok(None) };
     if !(1..=max_chars).contains(&bytes.len()) || !bytes.iter().all(u8::is_ascii_graphic) {
         return Err(Error::invalid(name, format!("must have 1 to {max_chars} visible ASCII characters")));
@@ -154,14 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn malformed_session_id_is_not_found() {
+    fn malformed_session_id_gives_a_not_found_error() {
         for id in [String::new(), "abc.".to_owned(), "0".repeat(32), format!("{}.!", "0".repeat(32))] {
             assert_eq!(open("/mcp", &[(SESSION_ID, &id)], None).err().map(|error| error.code), Some(Code::NotFound));
         }
     }
 
     #[test]
-    fn slot_and_hold_come_from_the_address() {
+    fn mesh_agent_and_hold_parameters_are_read_from_the_url_query() {
         let opening = open("/mcp?mesh=m&agent=a&hold=3600", &[], None).unwrap();
         assert_eq!((opening.mesh.as_deref(), opening.agent.as_deref()), (Some("m"), Some("a")));
         assert_eq!(opening.hold, Duration::from_secs(3600));
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn hold_window_and_call_id_outside_their_limits_are_refused() {
+    fn hold_time_or_window_name_or_call_id_outside_its_limits_is_refused() {
         for uri in ["/mcp?hold=0", "/mcp?hold=3601", "/mcp?hold=-1", "/mcp?hold=soon"] {
             assert!(open(uri, &[], None).is_err(), "{uri}");
         }
@@ -181,12 +181,12 @@ mod tests {
     }
 
     #[test]
-    fn events_are_sent_only_to_clients_that_name_them() {
-        let accepts = |value: &str| accepts_events(&request("/mcp", &[("accept", value)]).headers);
+    fn event_stream_is_used_only_if_the_accept_header_lists_it_explicitly() {
+        let accepts = |value: &str| accepts_server_sent_events(&request("/mcp", &[("accept", value)]).headers);
         assert!(accepts("application/json, text/event-stream"));
         assert!(accepts("Text/Event-Stream; q=0.5"));
         assert!(!accepts("*/*"));
         assert!(!accepts("application/json, text/event-stream;q=0"));
-        assert!(!accepts_events(&HeaderMap::new()));
+        assert!(!accepts_server_sent_events(&HeaderMap::new()));
     }
 }

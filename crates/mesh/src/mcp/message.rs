@@ -78,7 +78,7 @@ pub(super) fn is_id(value: &Value) -> bool {
 }
 
 /// Returns the id for an error response to this message: its own id if that is usable, else null.
-pub(super) fn reply_id(message: &Value) -> Value {
+pub(super) fn id_for_error_response(message: &Value) -> Value {
     message.get("id").filter(|id| is_id(id)).cloned().unwrap_or_default()
 }
 
@@ -160,7 +160,7 @@ mod tests {
             (json!({"jsonrpc": "2.0", "id": null, "method": "ping"}), Value::Null),
             (json!({"jsonrpc": "2.0", "id": "x".repeat(MAX_ID_BYTES), "method": "ping"}), Value::Null),
         ] {
-            assert_eq!(reply_id(&message), id);
+            assert_eq!(id_for_error_response(&message), id);
             assert_eq!(Message::parse(message).err().map(|fault| fault.code), Some(-32600));
         }
     }

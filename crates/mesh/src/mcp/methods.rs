@@ -132,29 +132,29 @@ fn server_description() -> Value {
 mod tests {
     use super::*;
 
-    fn text_of(result: &Value) -> Value {
+    fn json_from_text_content(result: &Value) -> Value {
         serde_json::from_str(result["content"][0]["text"].as_str().unwrap()).unwrap()
     }
 
     #[test]
     fn answer_of_a_tool_is_both_text_and_structured_content() {
         let result = tool_result(Ok(Map::from_iter([("found".to_owned(), json!(false))])));
-        assert_eq!(text_of(&result), json!({"ok": true, "found": false}));
-        assert_eq!(result["structuredContent"], text_of(&result));
+        assert_eq!(json_from_text_content(&result), json!({"ok": true, "found": false}));
+        assert_eq!(result["structuredContent"], json_from_text_content(&result));
         assert_eq!(result["isError"], false);
     }
 
     #[test]
-    fn error_of_a_tool_is_text_only() {
+    fn tool_error_is_returned_as_text_without_structured_content() {
         let result = tool_result(Err(Error::invalid("key", "is missing")));
-        assert_eq!(text_of(&result)["ok"], false);
-        assert_eq!(text_of(&result)["error"], "invalid_arguments");
+        assert_eq!(json_from_text_content(&result)["ok"], false);
+        assert_eq!(json_from_text_content(&result)["error"], "invalid_arguments");
         assert_eq!(result["isError"], true);
         assert_eq!(result.get("structuredContent"), None);
     }
 
     #[test]
-    fn only_results_of_the_newest_version_name_their_type_and_the_server() {
+    fn only_the_newest_mcp_version_adds_result_type_and_server_info_to_results() {
         let old = response(Protocol::Handshake, json!("a"), json!({}));
         assert_eq!(old, json!({"jsonrpc": "2.0", "id": "a", "result": {}}));
         let newest = response(Protocol::PerRequest, json!(1), json!({}));

@@ -34,7 +34,7 @@ pub(super) fn negotiate(requested: Option<&str>) -> &'static str {
 }
 
 /// Returns the protocol that the version header names. Clients of MCP versions before 2025-06-18 send no such header.
-pub(super) fn of_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
+pub(super) fn protocol_from_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
     match single(headers, VERSION_HEADER)? {
         Some(PER_REQUEST_VERSION) => Ok(Protocol::PerRequest),
         Some(version) if !VERSIONS.contains(&version) => Err(Fault::unknown_version(version, &VERSIONS)),
@@ -46,11 +46,11 @@ pub(super) fn of_header(headers: &HeaderMap) -> Result<Protocol, Fault> {
 /// headers disagree with its body.
 pub(super) fn check(headers: &HeaderMap, message: &Message) -> Result<Protocol, Fault> {
     let (protocol, invocation) = match message {
-        Message::Response => return of_header(headers),
-        Message::Notification(invocation) => (of_header(headers)?, invocation),
+        Message::Response => return protocol_from_header(headers),
+        Message::Notification(invocation) => (protocol_from_header(headers)?, invocation),
         // An `initialize` request negotiates the protocol version in its body, so ignore the version header.
         Message::Request(_, invocation) if message.is_initialize() => (Protocol::Handshake, invocation),
-        Message::Request(_, invocation) => (of_request(headers, invocation)?, invocation),
+        Message::Request(_, invocation) => (protocol_version_of_request(headers, invocation)?, invocation),
     };
     // Proxies may route by the headers `Mcp-Method` and `Mcp-Name`. If a client sends one of them, it must therefore
     // match the body, even where the header is optional.
@@ -67,13 +67,13 @@ pub(super) fn check(headers: &HeaderMap, message: &Message) -> Result<Protocol, 
     Ok(protocol)
 }
 
-fn of_request(headers: &HeaderMap, request: &Invocation) -> Result<Protocol, Fault> {
+fn protocol_version_of_request(headers: &HeaderMap, request: &Invocation) -> Result<Protocol, Fault> {
     let in_header = single(headers, VERSION_HEADER)?;
     let in_body = request.meta(VERSION_KEY).and_then(Value::as_str);
     if in_body.is_some() && in_body != in_header {
         return Err(Fault::header_mismatch(VERSION_HEADER));
     }
-    let protocol = of_header(headers)?;
+    let protocol = protocol_from_header(headers)?;
     let needs_meta = protocol == Protocol::PerRequest || (in_header.is_none() && request.method == "server/discover");
     if needs_meta && in_body.is_none() {
         return Err(Fault::missing_meta(VERSION_KEY));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn initialize_gets_the_requested_version_or_the_newest_with_a_handshake() {
+    fn initialize_returns_the_requested_version_or_else_the_newest_version_that_has_a_handshake() {
         assert_eq!(negotiate(Some("2024-11-05")), "2024-11-05");
         for requested in [None, Some("1999-01-01"), Some(PER_REQUEST_VERSION)] {
             assert_eq!(negotiate(requested), "2025-11-25");
@@ -131,14 +131,14 @@ mod tests {
     }
 
     #[test]
-    fn old_request_needs_no_headers_but_sent_headers_must_be_true() {
+    fn older_mcp_versions_need_no_headers_but_sent_headers_must_match_the_body() {
         assert_eq!(outcome(&[], "ping", &json!({})), Ok(Protocol::Handshake));
         assert_eq!(outcome(&[(VERSION_HEADER, "2025-06-18")], "ping", &json!({})), Ok(Protocol::Handshake));
         assert_eq!(outcome(&[CALL], "ping", &json!({})), Err(-32020));
     }
 
     #[test]
-    fn newest_request_needs_headers_that_agree_with_its_body() {
+    fn request_in_the_newest_mcp_version_needs_headers_that_agree_with_its_body() {
         let call = |headers: &[(&str, &str)]| outcome(headers, "tools/call", &params(PER_REQUEST_VERSION));
         let name = (NAME_HEADER, "abc");
         assert_eq!(call(&[NEWEST, CALL, name]), Ok(Protocol::PerRequest));
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_request_without_complete_meta_has_invalid_params() {
+    fn request_of_the_newest_mcp_version_with_incomplete_meta_fails_with_invalid_params() {
         assert_eq!(outcome(&[NEWEST, CALL], "tools/call", &json!({})), Err(-32602));
         let without_capabilities = json!({"_meta": {VERSION_KEY: PER_REQUEST_VERSION}});
         assert_eq!(outcome(&[NEWEST, CALL], "tools/call", &without_capabilities), Err(-32602));
@@ -163,14 +163,14 @@ mod tests {
     fn unknown_version_is_answered_with_the_supported_ones() {
         let headers = [(VERSION_HEADER, "2999-01-01")];
         assert_eq!(outcome(&headers, "server/discover", &params("2999-01-01")), Err(-32022));
-        let fault = of_header(&request("/mcp", &headers).headers).unwrap_err();
+        let fault = protocol_from_header(&request("/mcp", &headers).headers).unwrap_err();
         assert_eq!(fault.status, 400);
         let data = json!({"requested": "2999-01-01", "supported": VERSIONS});
         assert_eq!(fault.response(&json!(1))["error"]["data"], data);
     }
 
     #[test]
-    fn newest_notification_needs_neither_meta_nor_method_header() {
+    fn notification_in_the_newest_mcp_version_needs_neither_meta_nor_method_header() {
         let message = Message::parse(json!({"jsonrpc": "2.0", "method": "notifications/cancelled"})).unwrap();
         assert_eq!(check(&request("/mcp", &[NEWEST]).headers, &message).unwrap(), Protocol::PerRequest);
     }

@@ -61,7 +61,12 @@ async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
 }
 
 /// Adds the creation of an agent to `transaction`, unless the agent exists. Returns true if the agent is new.
-pub(crate) fn plan_agent(board: &Board, name: &str, role: &str, transaction: &mut Transaction) -> Result<bool> {
+pub(crate) fn add_agent_if_missing(
+    board: &Board,
+    name: &str,
+    role: &str,
+    transaction: &mut Transaction,
+) -> Result<bool> {
     if board.agents.contains_key(name) {
         return Ok(false);
     }
@@ -76,7 +81,8 @@ pub(crate) fn plan_agent(board: &Board, name: &str, role: &str, transaction: &mu
 async fn add_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer> {
     let (name, role) = (arguments.required("name")?, arguments.bounded("role", MAX_ROLE_BYTES)?.unwrap_or_default());
     let _turn = meshwork.mirror.team_turn.lock().await;
-    let created = meshwork.change_board(|board, transaction| plan_agent(board, name, role, transaction)).await?;
+    let created =
+        meshwork.change_board(|board, transaction| add_agent_if_missing(board, name, role, transaction)).await?;
     let next = format!("conclave mesh go {name} --mesh {}", meshwork.name());
     Ok(fields(json!({"meshwork": meshwork.name(), "agent": name, "created": created, "next": next})))
 }
@@ -106,7 +112,7 @@ async fn edit_agent(meshwork: &Meshwork, arguments: &Arguments) -> Result<Answer
 /// Adds a message to `transaction` that tells the agent that its role or launch prompt has changed. Does nothing if the
 /// agent's inbox is full.
 fn notify_of_edit(board: &Board, agent: &str, transaction: &mut Transaction) {
-    if board.check_space_for(agent).is_ok() {
+    if board.check_inbox_has_space(agent).is_ok() {
         let text = "Your role or launch prompt has changed. Read them with meshcode_whoami.".to_owned();
         let (from, to) = (OWNER.to_owned(), [agent.to_owned()]);
         board.store(
@@ -122,16 +128,16 @@ async fn link(caller: &Caller, own: &Meshwork, name: &str) -> Result<Answer> {
         return Err(Error::invalid("target_meshwork", "is your own meshwork; name another one"));
     }
     let (target, identity) = Meshwork::open(own.room.sibling(name)).await?;
-    want_link(own, &target).await?;
+    store_outgoing_link(own, &target).await?;
     if identity.owner == caller.name && caller.covers(name) {
-        want_link(&target, own).await?;
+        store_outgoing_link(&target, own).await?;
     }
     let state = status::link_state(own, name).await?;
     let next = format!("ask the owner of {name} to call meshcode_link with {}", own.name());
     Ok(fields(json!({"target": name, "state": state, "next": (state != "linked").then_some(next)})))
 }
 
-async fn want_link(from: &Meshwork, to: &Meshwork) -> Result<()> {
+async fn store_outgoing_link(from: &Meshwork, to: &Meshwork) -> Result<()> {
     let id = to.identity()?.id;
     let wanted = from.change_board(|board, transaction| {
         match board.links.get(to.name()) {

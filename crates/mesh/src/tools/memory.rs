@@ -19,7 +19,7 @@ pub(super) async fn remember(
 ) -> Result<Answer> {
     actor.meshwork.read(|board| board.agent(agent).map(drop))?;
     let value = arguments.bounded("value", MAX_NOTE_BYTES)?.unwrap_or_default();
-    let (key, replaced) = require_note(actor, agent, arguments, transaction).await?;
+    let (key, replaced) = add_note_revision_condition(actor, agent, arguments, transaction).await?;
     if !replaced {
         actor.meshwork.read(|board| {
             let counter = format!("notes/{agent}");
@@ -36,7 +36,7 @@ pub(super) async fn remember(
 }
 
 pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
-    let (key, found) = require_note(actor, &actor.agent, arguments, transaction).await?;
+    let (key, found) = add_note_revision_condition(actor, &actor.agent, arguments, transaction).await?;
     if found {
         let counter = format!("notes/{}", actor.agent);
         actor
@@ -49,7 +49,7 @@ pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &m
 
 /// Adds to the transaction the condition that an agent's note still has its present revision. Returns the note's key,
 /// and whether the note exists.
-async fn require_note(
+async fn add_note_revision_condition(
     actor: &Actor,
     agent: &str,
     arguments: &Arguments,

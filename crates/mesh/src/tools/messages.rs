@@ -43,7 +43,7 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
     };
     if let Some(name) = other_meshwork {
         actor.caller.require_account()?;
-        let target = links::open_linked(&actor.meshwork, name).await?;
+        let target = links::open_linked_meshwork(&actor.meshwork, name).await?;
         links::send(actor, &target, agent, &message, transaction).await?;
         let offline = Vec::from_iter(target.read(|board| !board.live.contains_key(agent)).then_some(to));
         return Ok(fields(json!({"to": [to], "offline": offline, "duplicate": false})));
@@ -53,7 +53,7 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
             EVERYBODY => board.agents.keys().map(String::as_str).filter(|name| *name != actor.agent).collect(),
             _ => board.agent(agent).map(|_| vec![agent])?,
         };
-        board.check_space_for(agent)?;
+        board.check_inbox_has_space(agent)?;
         board.store(&message, None, transaction);
         let offline: Vec<_> = to.iter().filter(|name| !board.live.contains_key(**name)).collect();
         Ok(fields(json!({"to": to, "offline": offline, "duplicate": false})))
@@ -65,7 +65,7 @@ pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut
 pub(super) async fn forward(actor: &Actor, arguments: &Arguments) {
     let (Some(name), _) = split_recipient(actor, arguments.text("to").unwrap_or_default()) else { return };
     let own = &actor.meshwork;
-    let delivery = async { links::deliver(own.name(), &links::open_linked(own, name).await?).await };
+    let delivery = async { links::deliver(own.name(), &links::open_linked_meshwork(own, name).await?).await };
     let _ = tokio::time::timeout(FORWARD_TIMEOUT, delivery).await;
 }
 

@@ -25,7 +25,7 @@ pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
     let Actor { meshwork, agent, caller, .. } = actor;
     let prompt = meshwork.room.get::<String>(&key::prompt(agent)).await?;
     meshwork.read(|board| {
-        let elsewhere = actor.other_lease(board).map(describe);
+        let elsewhere = actor.lease_of_other_window(board).map(describe);
         Ok(fields(json!({
             "live": actor.check(board).is_ok(),
             "account": caller.kind(),
@@ -44,7 +44,7 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
         actor.require_membership(board, transaction)?;
         grant_lease(&actor.caller.shared, board, &actor.agent, window, transaction);
         transaction.delete(&key::dismissed(&actor.agent));
-        Ok(fields(json!({"taken_from": actor.other_lease(board).map(describe)})))
+        Ok(fields(json!({"taken_from": actor.lease_of_other_window(board).map(describe)})))
     })
 }
 

@@ -26,7 +26,7 @@ use store::{COUNTER, load_for_update, save, show};
 pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (title, detail) = (arguments.required("title")?, arguments.bounded("detail", MAX_DETAIL_BYTES)?);
     let assignee = arguments.text("assignee").filter(|name| !name.is_empty());
-    store::close_exhausted(&actor.meshwork).await?;
+    store::close_tasks_out_of_attempts(&actor.meshwork).await?;
     actor.meshwork.read(|board| {
         check_count("open tasks", board.assignments.len(), MAX_OPEN_TASKS, "finish some first")?;
         let number = board.counter(COUNTER) + 1;
@@ -50,14 +50,14 @@ pub(super) async fn add(actor: &Actor, arguments: &Arguments, transaction: &mut 
         };
         if let Some(assignee) = assignee {
             board.agent(assignee)?;
-            board.check_space_for(assignee)?;
+            board.check_inbox_has_space(assignee)?;
             let (from, to, text) = (actor.agent.clone(), [assignee.to_owned()], title.to_owned());
             let message =
                 Message { kind: MessageKind::Task, from, to, text, reply_to: None, task: Some(task.id.clone()) };
             board.store(&message, None, transaction);
         }
         save(board, &task, transaction);
-        store::forget_oldest(board, number, transaction);
+        store::delete_oldest_task_if_closed(board, number, transaction);
         Ok(fields(json!({"task": show(board, &task, TaskState::Open), "duplicate": false})))
     })
 }
@@ -98,7 +98,7 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
         let (claims, ttl) = (board.claims.get(agent), actor.caller.shared.options.claim_ttl);
         let claim = claims.map_or_else(random_id, |claims| claims.value.clone());
         transaction.require(&key::claims(agent), revision_of(claims));
-        transaction.put_for(&key::claims(agent), &claim, ttl);
+        transaction.put_with_ttl(&key::claims(agent), &claim, ttl);
         task.assignment.state = TaskState::Claimed;
         task.assignment.holder = Some(agent.clone());
         task.assignment.claim = Some(claim);

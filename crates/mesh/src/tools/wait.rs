@@ -62,7 +62,7 @@ pub(crate) async fn wait(
     let deadline = Instant::now() + duration;
 
     let mut waiting = Waiting::new(actor, request);
-    let begun = Box::pin(waiting.answer_or_record(after, duration)).await?;
+    let begun = Box::pin(waiting.answer_or_register_wait(after, duration)).await?;
     let answer = match begun {
         Some(answer) => answer,
         None => match waiting.block(deadline).await? {
@@ -82,14 +82,14 @@ impl Waiting {
         Waiting { actor: actor.clone(), record, is_recorded: true }
     }
 
-    fn is_newest(&self, board: &Board) -> bool {
+    fn is_newest_wait_of_agent(&self, board: &Board) -> bool {
         board.waits.get(&self.actor.agent).is_some_and(|wait| wait.value.id == self.record.id)
     }
 
     /// Marks the agent's messages up to id `after` as confirmed. Returns an answer if there are messages to deliver or
     /// `duration` is zero. Otherwise stores a record that the agent is waiting, and returns `None`. Either way, an
     /// older `wait` call of the agent ends.
-    async fn answer_or_record(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
+    async fn answer_or_register_wait(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
         let meshwork = &self.actor.meshwork;
         let attempt = || self.plan(after, duration, false);
         let (answer, committed) = meshwork.change(attempt).await?;
@@ -114,7 +114,7 @@ impl Waiting {
         let mut transaction = Transaction::default();
         let planned = meshwork.read(|board| {
             self.actor.check(board)?;
-            if has_blocked && !self.is_newest(board) {
+            if has_blocked && !self.is_newest_wait_of_agent(board) {
                 return Ok(None);
             }
             self.actor.guard(board, &mut transaction)?;
@@ -122,7 +122,7 @@ impl Waiting {
             let mut inbox = board.inbox(agent, self.actor.window_id());
             inbox.confirm(after);
             let (page, given) = (board.unconfirmed(agent, &inbox), inbox.given);
-            let is_woken = inbox.is_woken_by(&page);
+            let is_woken = inbox.should_page_end_wait(&page);
             let answers = is_woken || duration.is_zero();
             if answers {
                 inbox.give(page.last_id().unwrap_or(0));
@@ -132,7 +132,7 @@ impl Waiting {
                 transaction.put(&key::inbox(agent), &inbox);
             }
             if !answers {
-                transaction.put_for(&key::wait(agent), &self.record, duration + RECORD_GRACE);
+                transaction.put_with_ttl(&key::wait(agent), &self.record, duration + RECORD_GRACE);
             } else if let Some(wait) = board.waits.get(agent) {
                 transaction.require(&key::wait(agent), wait.revision);
                 transaction.delete(&key::wait(agent));
@@ -176,10 +176,10 @@ impl Waiting {
         let inbox = board.inbox(&self.actor.agent, self.actor.window_id());
         Ok(if self.actor.own_lease(board).is_none() {
             Some(Woken::Interrupted)
-        } else if !self.is_newest(board) {
+        } else if !self.is_newest_wait_of_agent(board) {
             Some(Woken::Superseded)
         } else {
-            inbox.is_woken_by(&board.unconfirmed(&self.actor.agent, &inbox)).then_some(Woken::ToAnswer)
+            inbox.should_page_end_wait(&board.unconfirmed(&self.actor.agent, &inbox)).then_some(Woken::ToAnswer)
         })
     }
 

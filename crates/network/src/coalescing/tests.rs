@@ -52,7 +52,7 @@ async fn small_writes_share_one_system_call() {
 }
 
 #[tokio::test]
-async fn large_write_and_shutdown_first_write_the_buffer() {
+async fn buffered_bytes_are_written_before_a_large_write_and_before_shutdown() {
     let (mut connection, large) = (http2_connection().await, vec![7; LARGE_WRITE_BYTES]);
     for bytes in [&b"a"[..], b"b", &large, b"c"] {
         send(&mut connection, bytes).await;
@@ -74,7 +74,7 @@ async fn connection_with_one_write_at_a_time_is_rarely_delayed() {
 }
 
 #[tokio::test]
-async fn other_protocols_are_written_at_once() {
+async fn writes_are_not_delayed_on_a_connection_that_is_not_http2() {
     let (near, mut far) = duplex(64);
     let mut connection = Coalescing::new(near);
     send(&mut far, b"GET / HTTP/1.1\r\n").await;
@@ -87,7 +87,7 @@ async fn other_protocols_are_written_at_once() {
 }
 
 #[tokio::test]
-async fn task_that_only_waits_to_read_still_writes_everything_to_a_slow_peer() {
+async fn buffered_writes_reach_a_slow_peer_while_the_writing_task_only_waits_to_read() {
     let (near, mut far) = duplex(16);
     let waiting = tokio::spawn(async move {
         let mut connection = Coalescing::new(near);

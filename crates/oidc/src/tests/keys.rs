@@ -14,7 +14,7 @@ use crate::key_cache::{MAX_KEY_AGE, MIN_FETCH_INTERVAL, REFRESH_AFTER};
 const PATIENCE: Duration = Duration::from_secs(20);
 
 #[tokio::test]
-async fn concurrent_and_later_calls_share_one_fetch() {
+async fn concurrent_and_later_verifications_share_one_fetch_of_the_providers_keys() {
     let provider = TestProvider::start().await;
     let token = provider.token(json!({}));
     assert_eq!(join_all((0..10).map(|_| provider.refusal(&token))).await, [None; 10]);
@@ -53,7 +53,7 @@ async fn removed_key_stops_working_after_the_background_refresh() {
 }
 
 #[tokio::test]
-async fn cached_keys_outlast_an_outage_for_an_hour_and_recover_afterwards() {
+async fn cached_keys_work_for_an_hour_of_provider_outage_and_are_refetched_when_it_ends() {
     let provider = TestProvider::start().await;
     let token = provider.token(json!({}));
     assert_eq!(provider.refusal(&token).await, None);

@@ -60,7 +60,7 @@ async fn forged_token_is_invalid_even_if_it_has_also_expired() {
 }
 
 #[tokio::test]
-async fn unusable_keys_verify_nothing_and_do_not_hide_the_usable_key() {
+async fn unusable_provider_keys_verify_no_token_and_the_usable_key_still_works() {
     let provider = TestProvider::start().await;
     let public = |changes| merged(provider.key.public(), changes);
     provider.publish_keys(&[

@@ -50,7 +50,7 @@ fn count(input: &LeaderInput, node: u8) -> usize {
 }
 
 #[test]
-fn small_differences_cause_no_transfer() {
+fn small_differences_in_leader_counts_cause_no_transfer() {
     for counts in [&[45, 40, 43][..], &[2, 1, 1], &[1, 0, 0], &[5], &[]] {
         for load in [0, 19, 100, 10_000, u64::MAX] {
             // High load changes nothing. If one node leads two equally busy shards and the other nodes lead one each, a
@@ -68,7 +68,7 @@ fn load_below_the_noise_limit_causes_no_transfer() {
 }
 
 #[test]
-fn restarted_node_gets_about_its_share() {
+fn restarted_node_regains_about_its_share_of_the_leaderships() {
     for load in [0, 25, 1_000] {
         let mut input = cluster(&[64, 64, 0], load);
         let transfers = settle(&mut input, 4);
@@ -82,7 +82,7 @@ fn restarted_node_gets_about_its_share() {
 }
 
 #[test]
-fn count_is_balanced_with_idle_shards() {
+fn leader_counts_are_balanced_by_transferring_only_idle_shards() {
     let mut input = cluster(&[12, 0], 0);
     input.shards[..3].iter_mut().for_each(|led| led.load = 28);
     let transfers = settle(&mut input, 8);
@@ -91,7 +91,7 @@ fn count_is_balanced_with_idle_shards() {
 }
 
 #[test]
-fn busy_shards_on_one_node_are_spread() {
+fn leaders_of_busy_shards_move_from_one_node_to_different_nodes() {
     let mut input = cluster(&[43, 43, 42], 1);
     input.shards[..3].iter_mut().for_each(|led| led.load = 100);
     assert_eq!(settle(&mut input, 8).len(), 2);
@@ -99,7 +99,7 @@ fn busy_shards_on_one_node_are_spread() {
 }
 
 #[test]
-fn leaders_on_a_leaving_node_go_first() {
+fn leaderships_are_transferred_first_from_a_node_that_is_leaving() {
     let mut input = cluster(&[20, 0, 3], 50);
     input.leaving.insert(uuid(2));
     transfer(&mut input, 3);
@@ -123,7 +123,7 @@ fn any_cluster() -> impl Strategy<Value = LeaderInput> {
 
 proptest! {
     #[test]
-    fn transfers_end_and_vacate_leaving_nodes(mut input in any_cluster(), limit in 1..20_usize) {
+    fn leader_transfers_terminate_and_move_leaders_off_leaving_nodes_where_possible(mut input in any_cluster(), limit in 1..20_usize) {
         settle(&mut input, limit);
         for led in input.shards.iter().filter(|led| input.leaving.contains(&led.leader)) {
             prop_assert!(led.candidates.iter().all(|node| input.leaving.contains(node)));
@@ -154,7 +154,7 @@ proptest! {
     /// resulting transfer can enable a few more. A shard whose leadership bounces between nodes would move in many of
     /// the rounds.
     #[test]
-    fn no_shard_bounces_when_loads_fluctuate_by_a_tenth(mut input in any_cluster(), seed in any::<u64>()) {
+    fn no_leadership_moves_back_and_forth_when_loads_fluctuate_by_ten_percent(mut input in any_cluster(), seed in any::<u64>()) {
         settle(&mut input, 8);
         let loads: Vec<u64> = input.shards.iter().map(|led| led.load).collect();
         let mut transfers_of_shard = vec![0; loads.len()];

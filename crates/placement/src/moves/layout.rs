@@ -49,10 +49,10 @@ impl Node {
     }
 
     pub(super) fn fullness(&self) -> u64 {
-        self.fullness_with(self.replicas)
+        self.fullness_with_replica_count(self.replicas)
     }
 
-    pub(super) fn fullness_with(&self, replicas: u64) -> u64 {
+    pub(super) fn fullness_with_replica_count(&self, replicas: u64) -> u64 {
         fullness(replicas, self.weight.into())
     }
 
@@ -130,7 +130,7 @@ impl Layout {
     }
 
     /// True if the zone has a node that is up and does not hold the shard.
-    pub(super) fn has_free_node(&self, shard: ShardId, zone: usize) -> bool {
+    pub(super) fn zone_has_node_without_shard(&self, shard: ShardId, zone: usize) -> bool {
         let holders = self.holders_in_state(shard, NodeState::Up).filter(|node| self.nodes[*node].zone == zone);
         holders.count() < self.up_nodes_in_zone[zone]
     }

@@ -85,7 +85,7 @@ fn growing_from_three_to_five_nodes_takes_150_moves_also_in_small_batches() {
 }
 
 #[test]
-fn eleventh_node_gets_its_share() {
+fn node_added_to_ten_nodes_gets_an_equal_share_of_the_replicas() {
     let mut input = founded(&[""; 10], 128);
     input.nodes.push(up(10, ""));
     assert_eq!(execute_plan(&mut input).len(), 34);
@@ -100,7 +100,7 @@ fn founded_cluster_has_nothing_to_move() {
 }
 
 #[test]
-fn zones_outrank_balance() {
+fn replicas_are_spread_over_zones_even_if_the_nodes_become_unbalanced() {
     assert_eq!(counts(&founded(&["a", "a", "a", "a", "b", "c"], 16)), [4, 4, 4, 4, 16, 16]);
 }
 
@@ -113,7 +113,7 @@ fn node_of_double_weight_gets_twice_the_replicas() {
 }
 
 #[test]
-fn no_move_is_made_for_zones_while_a_staying_node_has_no_zone() {
+fn replicas_are_not_moved_to_spread_zones_while_a_node_that_is_not_leaving_has_no_zone() {
     let mut input = cluster(&["a", "a", "b", "c", ""], &[&[0, 1, 2]]);
     assert_eq!(steps(&input), []);
     input.nodes[4].state = NodeState::Leaving;
@@ -121,7 +121,7 @@ fn no_move_is_made_for_zones_while_a_staying_node_has_no_zone() {
 }
 
 #[test]
-fn replica_on_a_leaving_node_moves_or_is_dropped_or_stays() {
+fn leaving_nodes_replica_moves_if_possible_is_dropped_if_surplus_and_otherwise_stays() {
     let with_node_0_leaving = |zones: &[&str], holders: &[u8]| {
         let mut input = cluster(zones, &[holders]);
         input.nodes[0].state = NodeState::Leaving;
@@ -134,7 +134,7 @@ fn replica_on_a_leaving_node_moves_or_is_dropped_or_stays() {
 }
 
 #[test]
-fn single_shard_stays_when_nodes_join_and_grows_in_ring_order() {
+fn lone_shard_is_not_moved_to_new_nodes_and_gets_added_replicas_in_hash_ring_order() {
     let mut input = cluster(&[""; 6], &[&[0, 1, 2]]);
     assert_eq!(steps(&input), []);
     input.replication = 5;

@@ -128,7 +128,7 @@ proptest! {
 
     /// When a node is lost, at most 25% more replicas move than that node held.
     #[test]
-    fn losing_a_node_moves_little_more_than_its_replicas(count in 4..12_u8) {
+    fn losing_a_node_moves_at_most_a_quarter_more_replicas_than_it_held(count in 4..12_u8) {
         let nodes: Vec<_> = (0..count).map(|number| up(number, "")).collect();
         let before = planned(&input(nodes.clone(), 128));
         let lost = loads(&before)[&uuid(0)];

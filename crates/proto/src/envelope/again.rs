@@ -44,7 +44,7 @@ const CREDIT: u32 = 9;
 
 /// Returns a copy of a client's `Subscribe` frame with more flow-control credit. `credit` is an encoded `Credit`
 /// message, whose `events` value is added to `Subscribe.credit`.
-pub fn with_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
+pub fn with_added_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let number = |message: &[u8], wanted: u32| -> Result<u64, Malformed> {
         let mut number = 0;

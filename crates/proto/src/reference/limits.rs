@@ -87,7 +87,7 @@ fn groups() -> [(&'static str, Vec<Limit>); 12] {
         ("State", state()),
         ("Commits", commits()),
         ("Messages and participants", message_and_participant_limits()),
-        ("Secrets and room keys", secrets_and_room_keys()),
+        ("Secrets and room keys", secret_and_room_key_limits()),
         ("Projects", projects()),
         ("The cluster", cluster()),
     ]
@@ -327,7 +327,7 @@ fn commits() -> Vec<Limit> {
     ]
 }
 
-fn secrets_and_room_keys() -> Vec<Limit> {
+fn secret_and_room_key_limits() -> Vec<Limit> {
     vec![
         limit("a secret's value", "MAX_SECRET_BYTES", to(bytes(MAX_SECRET_BYTES as u64))),
         limit("secrets of a room", "MAX_SECRETS", to(count(MAX_SECRETS as u64))).refused(ErrorReason::SecretLimit),

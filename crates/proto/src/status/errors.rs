@@ -86,7 +86,7 @@ impl ApiError {
         ApiError::new(ErrorReason::ResumeTokenInvalid, message)
     }
 
-    pub fn subscription_limit() -> Self {
+    pub fn subscription_limit_reached() -> Self {
         let message = format!("the session has as many subscriptions as it may: {MAX_SUBSCRIPTIONS}");
         ApiError::new(ErrorReason::SubscriptionLimit, message).with("limit", MAX_SUBSCRIPTIONS)
     }

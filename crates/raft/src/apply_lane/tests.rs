@@ -210,7 +210,7 @@ async fn engine_error_in_an_unreplicated_write_stops_the_log_writer() {
     let faults = Arc::<DiskFaults>::default();
     let engine = FaultyEngine { engine: Arc::new(MemoryEngine::new()), faults: faults.clone() };
     let Replica { lane, applier: _applier, mut writer, syncer: _syncer, .. } = open_replica_on_engine(Arc::new(engine));
-    faults.set_free_space_in_batches(0);
+    faults.limit_remaining_batches(0);
     let failed = lane.write_local(|view, writes| count(view, writes, 1)).await;
     assert!(matches!(failed, Err(LocalWriteError::Write(_))));
     assert!(matches!(writer.step().await, Step::Fatal(EngineError::Io(_))));

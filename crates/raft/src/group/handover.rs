@@ -41,7 +41,7 @@ impl Group {
         if replica.leading.borrow().is_none() {
             return Err(LeadershipTransferError::NotLeader);
         }
-        if replica.find_target(&replica.metrics(), targets, options.caught_up_entries).is_none() {
+        if replica.find_leadership_transfer_target(&replica.metrics(), targets, options.caught_up_entries).is_none() {
             return Err(LeadershipTransferError::NoTarget);
         }
         replica.hand_over(targets, Instant::now() + options.election_timeout_max).await
@@ -82,7 +82,7 @@ impl Replica {
             if !metrics.state.is_leader() {
                 return Err(LeadershipTransferError::NotLeader);
             }
-            if let Some(target) = self.find_target(&metrics, targets, 0) {
+            if let Some(target) = self.find_leadership_transfer_target(&metrics, targets, 0) {
                 return Ok(target);
             }
             match timeout_at(deadline, changes.changed()).await {
@@ -95,7 +95,7 @@ impl Replica {
 
     /// Returns another voter among `targets` that responded recently and lacks at most `max_missing` log entries.
     /// Prefers the voter that responded last.
-    fn find_target(
+    fn find_leadership_transfer_target(
         &self,
         metrics: &RaftMetrics<Raft>,
         targets: &BTreeSet<ReplicaId>,

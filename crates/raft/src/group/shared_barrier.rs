@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn confirmation_is_dropped_with_its_last_read() {
+    fn leadership_confirmation_is_cancelled_when_the_last_waiting_read_is_dropped() {
         let barrier = SharedBarrier::default();
         let (only, answer) = read(&barrier);
         drop(only);

@@ -113,7 +113,7 @@ impl Incoming {
     ) -> SnapshotPartOutcome {
         let now = Instant::now();
         if part.sequence == 0 {
-            if self.is_full_for(transfer, now, idle_limit) {
+            if self.lacks_capacity_for_transfer(transfer, now, idle_limit) {
                 return SnapshotPartOutcome::Busy;
             }
             // Drop the group's previous staging area, and any idle one, before creating a new one.
@@ -148,7 +148,7 @@ impl Incoming {
 
     /// True if this node already receives the maximum number of snapshots, and so cannot accept `transfer`. An active
     /// transfer to the same group does not count, because the new transfer replaces the active one.
-    pub(crate) fn is_full_for(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
+    pub(crate) fn lacks_capacity_for_transfer(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         let others = self.present.iter().filter(|(group, _)| **group != transfer.group);
         others.filter(|(_, other)| !other.is_idle(now, idle_limit)).count() >= MAX_SNAPSHOT_RECEIVES
     }

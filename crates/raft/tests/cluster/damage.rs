@@ -8,7 +8,7 @@ use conclave_raft::{Leadership, OpenReplicaError, PeerCall, PeerError, ProposeEr
 use conclave_storage::{Engine, EngineError, EngineView, Family, KeyRange, MemoryEngine, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 
-use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, propose, steady_options};
+use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, options_for_stable_leader, propose};
 
 const VOTE: u32 = 2;
 
@@ -64,7 +64,7 @@ fn stored(engine: &MemoryEngine) -> Vec<u64> {
 /// Starts three hosts, lets them purge their logs, and kills a follower. Returns the cluster and the follower's id and
 /// engine.
 async fn cluster_with_killed_follower() -> (Cluster, u64, Arc<MemoryEngine>) {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     let mut last = 0;
     for round in 0..260 {
         last = cluster.propose(&format!("round {round}")).await;
@@ -166,7 +166,7 @@ async fn damage_in_a_store_stops_all_replicas_in_that_store() {
 /// it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (leader, _) = cluster.leader().await;
     let follower = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.hosts[&follower].engine.damage().report("a block of another group");
@@ -183,7 +183,7 @@ async fn a_follower_on_a_damaged_store_stops_and_is_never_elected() {
 #[tokio::test(flavor = "multi_thread")]
 async fn entry_that_fails_to_apply_stops_replicas_without_marking_their_stores_damaged() {
     let other = GroupId(4);
-    let mut cluster = Cluster::start_with_groups(3, vec![GROUP, other], steady_options()).await;
+    let mut cluster = Cluster::start_with_groups(3, vec![GROUP, other], options_for_stable_leader()).await;
     let (leader, _) = cluster.leader().await;
     assert_eq!(propose(&cluster.group(leader), UNACCEPTABLE).await, Err(ProposeError::Unknown));
     // The first leader stops when it applies the bad entry. The next leader commits the same entry and also stops. The

@@ -9,7 +9,7 @@ use conclave_storage::{Engine, EngineError, MemoryEngine};
 use conclave_testkit::faulty_engine::{DiskFaults, FaultyEngine};
 use tokio::task::JoinHandle;
 
-use crate::harness::{Cluster, GROUP, TIMEOUT, propose, steady_options};
+use crate::harness::{Cluster, GROUP, TIMEOUT, options_for_stable_leader, propose};
 
 /// Proposes sequentially at one replica until a proposal fails. Returns the acknowledged entries.
 fn propose_until_failure(group: Group, name: &'static str) -> JoinHandle<Vec<(u64, String)>> {
@@ -36,7 +36,7 @@ fn assert_has_acknowledged_entries(cluster: &Cluster, replica: u64, acknowledged
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     let mut acknowledged = Vec::new();
     for round in ["first", "second", "third"] {
         let (leader, _) = cluster.leader().await;
@@ -44,7 +44,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
         let before = cluster.ledger(leader).len();
         cluster.until("proposals in work", || cluster.ledger(leader).len() > before + 100).await;
         let engine = cluster.cut_power(leader).await;
-        cluster.report_gone_to_followers(leader).await;
+        cluster.report_leader_exit_to_followers(leader).await;
         acknowledged.extend(proposing.await.expect("no panic"));
         let (successor, _) = cluster.leader().await;
         cluster.group(successor).read_barrier().await.expect("a majority is left");
@@ -61,7 +61,7 @@ async fn acknowledged_entries_survive_a_power_cut_of_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn acknowledged_entries_survive_a_power_cut_of_all_hosts() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (leader, _) = cluster.leader().await;
     let proposing = propose_until_failure(cluster.group(leader), "first");
     cluster.until("proposals in work", || cluster.ledger(leader).len() > 200).await;

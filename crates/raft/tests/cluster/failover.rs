@@ -15,7 +15,7 @@ fn long_lease_options() -> RaftOptions {
 
 /// Returns the leader of `GROUP` and its followers. First waits until each follower has applied an entry and is
 /// watching for the leader's process to end.
-async fn settled_roles(cluster: &Cluster) -> (u64, Vec<u64>) {
+async fn wait_for_leader_and_followers(cluster: &Cluster) -> (u64, Vec<u64>) {
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
@@ -59,9 +59,9 @@ async fn groups_of_a_killed_leader_elect_new_leaders_before_its_lease_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn follower_with_the_longer_log_wins_the_early_election_although_its_turn_is_later() {
+async fn follower_with_the_longer_log_wins_fast_failover_even_if_the_other_campaigns_first() {
     let mut cluster = Cluster::start(3, long_lease_options()).await;
-    let (leader, followers) = settled_roles(&cluster).await;
+    let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     let first_turn = usize::from(GROUP.0) % 2;
     let (behind, ahead) = (followers[first_turn], followers[1 - first_turn]);
     drop_appends_to(&cluster, behind);
@@ -76,9 +76,9 @@ async fn follower_with_the_longer_log_wins_the_early_election_although_its_turn_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_has_evidence() {
+async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_detects_the_kill() {
     let mut cluster = Cluster::start(3, RaftOptions::default()).await;
-    let (leader, followers) = settled_roles(&cluster).await;
+    let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.kill(leader).await;
     // Tell only one follower that the leader's process has ended. The other follower thus waits for the leader's lease
     // to expire, as version 0.1.0 always does.
@@ -88,9 +88,9 @@ async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_has_evid
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn wrong_evidence_at_one_follower_deposes_the_leader_neither_at_once_nor_later() {
+async fn follower_that_wrongly_thinks_the_leader_died_never_deposes_it() {
     let cluster = Cluster::start(3, long_lease_options()).await;
-    let (leader, followers) = settled_roles(&cluster).await;
+    let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     let before = cluster.leader().await;
     let asked = cluster.network.calls(PRE_VOTE);
     cluster.network.report_gone(followers[0], leader);
@@ -107,9 +107,9 @@ async fn wrong_evidence_at_one_follower_deposes_the_leader_neither_at_once_nor_l
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn living_leader_that_is_replaced_on_wrong_evidence_neither_reads_nor_commits() {
+async fn leader_that_is_wrongly_reported_gone_and_replaced_can_neither_read_nor_commit() {
     let cluster = Cluster::start(3, long_lease_options()).await;
-    let (deposed, followers) = settled_roles(&cluster).await;
+    let (deposed, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.network.silence(deposed);
     followers.iter().for_each(|follower| cluster.network.report_gone(*follower, deposed));
     let (successor, _) = cluster.wait_for_leader_among(&followers).await;

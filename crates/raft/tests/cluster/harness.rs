@@ -22,12 +22,12 @@ pub const GROUP: GroupId = GroupId(3);
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The leader lease of [`steady_options`]. A follower that hears nothing starts an election after 1.5 to 2 leases.
+/// The leader lease of [`options_for_stable_leader`]. A follower that hears nothing starts an election after 1.5 to 2 leases.
 pub const LEASE: Duration = Duration::from_secs(2);
 
 /// Returns options for tests in which a leader must stay leader. A busy machine can stall the test process for longer
 /// than the lease of [`RaftOptions::for_tests`]. The leader then steps down, because its followers seem silent.
-pub fn steady_options() -> RaftOptions {
+pub fn options_for_stable_leader() -> RaftOptions {
     RaftOptions { election_timeout_min: LEASE / 2, election_timeout_max: LEASE, ..RaftOptions::for_tests() }
 }
 
@@ -275,7 +275,7 @@ impl Cluster {
     }
 
     /// Tells all running hosts that the process of their leader has ended, so that they need not wait for its lease.
-    pub async fn report_gone_to_followers(&self, leader: u64) {
+    pub async fn report_leader_exit_to_followers(&self, leader: u64) {
         for follower in self.running() {
             self.until("the follower watches", || self.network.watchers(follower, leader) > 0).await;
         }

@@ -10,7 +10,7 @@ use conclave_types::GroupId;
 use prost::Message;
 use tokio::task::JoinHandle;
 
-use crate::harness::{Cluster, GROUP, LEASE, propose, steady_options};
+use crate::harness::{Cluster, GROUP, LEASE, options_for_stable_leader, propose};
 
 const SNAPSHOT_PART: u32 = 5;
 
@@ -46,7 +46,7 @@ impl Load {
 
 /// Returns options that purge the log after a few entries, forcing snapshots.
 fn fast_purging_options() -> RaftOptions {
-    RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..steady_options() }
+    RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..options_for_stable_leader() }
 }
 
 /// Starts three hosts, kills one, and writes until the others have purged entries that it lacks.
@@ -82,7 +82,7 @@ async fn assert_follower_catches_up(cluster: &Cluster, away: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_catches_up_by_log_while_writes_go_on() {
-    let options = RaftOptions { keep_log_entries: 1_000_000, keep_log_bytes: 1 << 30, ..steady_options() };
+    let options = RaftOptions { keep_log_entries: 1_000_000, keep_log_bytes: 1 << 30, ..options_for_stable_leader() };
     for bytes in [10, 20 << 10] {
         let mut cluster = Cluster::start(3, options.clone()).await;
         let (leader, _) = cluster.leader().await;
@@ -147,7 +147,7 @@ async fn restarted_host_catches_up_in_several_groups_by_snapshot() {
 }
 
 /// Delivers the first `passing` snapshot parts and drops the rest. Returns a counter of the parts sent.
-fn drop_snapshot_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
+fn deliver_only_first_snapshot_parts(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> {
     let parts = Arc::new(AtomicU64::new(0));
     let seen = parts.clone();
     cluster.network.intercept(Some(Box::new(move |call| {
@@ -160,7 +160,7 @@ fn drop_snapshot_parts_after(cluster: &Cluster, passing: u64) -> Arc<AtomicU64> 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
     let (mut cluster, away, engine) = cluster_with_lagging_follower(100 << 10, 40, fast_purging_options()).await;
-    let parts = drop_snapshot_parts_after(&cluster, 6);
+    let parts = deliver_only_first_snapshot_parts(&cluster, 6);
     cluster.open(away, engine).await;
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let engine = cluster.cut_power(away).await;
@@ -172,7 +172,7 @@ async fn follower_restarted_during_a_snapshot_transfer_catches_up() {
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_catches_up_after_the_leader_dies_during_a_snapshot() {
     let (mut cluster, away, engine) = cluster_with_lagging_follower(100 << 10, 40, fast_purging_options()).await;
-    let parts = drop_snapshot_parts_after(&cluster, 6);
+    let parts = deliver_only_first_snapshot_parts(&cluster, 6);
     cluster.open(away, engine).await;
     cluster.until("half a snapshot", || parts.load(Ordering::SeqCst) > 6).await;
     let (leader, _) = cluster.leader().await;
@@ -224,7 +224,7 @@ async fn a_damaged_snapshot_is_refused_and_sent_anew() {
 async fn follower_with_an_overloaded_store_delays_appends_and_starts_no_election() {
     // Disable log compaction, so that the slow follower catches up from the log and not from a snapshot.
     let (compact_after_entries, compact_after_bytes) = (1 << 40, 1 << 40);
-    let options = RaftOptions { compact_after_entries, compact_after_bytes, ..steady_options() };
+    let options = RaftOptions { compact_after_entries, compact_after_bytes, ..options_for_stable_leader() };
     let cluster = Cluster::start(3, options).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {

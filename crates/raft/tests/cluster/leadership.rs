@@ -12,11 +12,11 @@ use futures::FutureExt;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::harness::{Cluster, LEASE, TIMEOUT, peer, propose, steady_options};
+use crate::harness::{Cluster, LEASE, TIMEOUT, options_for_stable_leader, peer, propose};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn initializing_a_group_a_second_time_is_refused() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     cluster.propose("first").await;
     assert!(cluster.group(1).is_initialized().await);
     let again = cluster.group(1).initialize([(ReplicaId(1), peer(1))].into()).await;
@@ -27,7 +27,7 @@ async fn initializing_a_group_a_second_time_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_is_faster_than_an_election() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     cluster.propose("first").await;
     let (before, _) = cluster.leader().await;
     let begun = Instant::now();
@@ -76,7 +76,7 @@ async fn new_leader_does_not_search_the_log_of_a_follower_that_has_all_entries()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leadership_transfer_succeeds_during_concurrent_proposals() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (before, _) = cluster.leader().await;
     let group = cluster.group(before);
     let proposing = (0..8).map(|_| {
@@ -120,7 +120,7 @@ async fn transfer_to_chosen_targets_picks_only_a_target_that_is_a_nearly_caught_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (deposed, term) = cluster.leader().await;
     cluster.network.silence(deposed);
     let begun = Instant::now();
@@ -142,7 +142,7 @@ async fn partitioned_leader_fails_its_proposals_and_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn reconnecting_follower_does_not_depose_the_leader() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (leader, term) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     let asked = cluster.network.calls(3);
@@ -156,7 +156,7 @@ async fn reconnecting_follower_does_not_depose_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn read_barrier_makes_all_acknowledged_writes_visible() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     for round in 0..20 {
         let index = cluster.propose(&format!("{round}")).await;
         let (leader, _) = cluster.leader().await;
@@ -167,7 +167,7 @@ async fn read_barrier_makes_all_acknowledged_writes_visible() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_is_shut_down_can_be_opened_again() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let group = cluster.group(leader);
@@ -184,7 +184,7 @@ async fn a_replica_that_is_shut_down_can_be_opened_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn leader_stays_leader_while_disk_syncs_take_longer_than_the_election_timeout() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let first = cluster.propose("first").await;
     for replica in cluster.running() {
         cluster.applied(replica, first).await;

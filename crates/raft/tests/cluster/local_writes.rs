@@ -3,7 +3,7 @@
 use conclave_raft::{Group, LOCAL_CLASS, LocalWriteError, RaftOptions};
 use conclave_storage::{EngineView, Family};
 
-use crate::harness::{Cluster, GROUP, propose, steady_options};
+use crate::harness::{Cluster, GROUP, options_for_stable_leader, propose};
 
 fn local_test_key() -> Vec<u8> {
     let [high, low] = GROUP.0.to_be_bytes();
@@ -25,7 +25,7 @@ async fn write_local_test_value(group: &Group, note: &'static [u8]) -> Result<()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn local_write_reaches_other_replicas_only_through_snapshots() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

@@ -8,11 +8,11 @@ use conclave_raft::{MembershipError, RaftOptions};
 use conclave_storage::MemoryEngine;
 use conclave_types::ReplicaId;
 
-use crate::harness::{Cluster, peer, steady_options};
+use crate::harness::{Cluster, options_for_stable_leader, peer};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn learner_can_replace_a_voter() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     let first = cluster.propose("first").await;
     cluster.open(4, Arc::new(MemoryEngine::new())).await;
     let (leader, _) = cluster.leader().await;
@@ -48,7 +48,7 @@ async fn call_addressed_to_an_unknown_replica_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn membership_counts_as_committed_only_after_a_majority_has_synced_it() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (leader, _) = cluster.leader().await;
     let group = cluster.group(leader);
     cluster.until("the first membership is committed", || group.is_membership_committed()).await;

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use conclave_raft::{LeaderTerm, ProposeError, RaftOptions};
 use conclave_types::ReplicaId;
 
-use crate::harness::{Cluster, propose, steady_options};
+use crate::harness::{Cluster, options_for_stable_leader, propose};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_proposal_reaches_every_replica() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let index = cluster.propose("first").await;
     for replica in cluster.running() {
         cluster.applied(replica, index).await;
@@ -28,7 +28,7 @@ async fn single_replica_group_commits_without_peers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_to_a_follower_fails_with_a_leader_hint() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let index = cluster.propose("first").await;
     let (leader, term) = cluster.leader().await;
     let follower = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -42,7 +42,7 @@ async fn proposal_to_a_follower_fails_with_a_leader_hint() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_that_requires_an_earlier_leader_term_is_refused() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (first, earlier) = cluster.leader().await;
     cluster.group(first).transfer_leader().await.expect("followers have the whole log");
     let (second, now) = cluster.wait_for_leader_among(&cluster.running()).await;
@@ -58,7 +58,7 @@ async fn proposal_that_requires_an_earlier_leader_term_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposals_beyond_the_queue_limit_are_refused_as_overloaded() {
-    let options = RaftOptions { core_queue: 4, ..steady_options() };
+    let options = RaftOptions { core_queue: 4, ..options_for_stable_leader() };
     let cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
     for follower in cluster.running().into_iter().filter(|replica| *replica != leader) {
@@ -76,7 +76,7 @@ async fn proposals_beyond_the_queue_limit_are_refused_as_overloaded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let (leader, term) = cluster.leader().await;
     let group = cluster.group(leader);
     let payloads: Vec<Bytes> = (0..50).map(|number| Bytes::from(format!("{number}"))).collect();
@@ -98,7 +98,7 @@ async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() 
 #[tokio::test(flavor = "multi_thread")]
 async fn beginning_a_proposal_succeeds_only_if_the_leader_appended_it() {
     // `core_queue` must be large enough for all proposals that the test begins before the leader's lease expires.
-    let cluster = Cluster::start(3, RaftOptions { core_queue: 4_096, ..steady_options() }).await;
+    let cluster = Cluster::start(3, RaftOptions { core_queue: 4_096, ..options_for_stable_leader() }).await;
     let (leader, term) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();
     followers.iter().for_each(|follower| cluster.network.silence(*follower));

@@ -12,7 +12,7 @@ use conclave_types::{GroupId, ReplicaId};
 use parking_lot::Mutex;
 use prost::Message;
 
-use crate::harness::{Cluster, propose, steady_options};
+use crate::harness::{Cluster, options_for_stable_leader, propose};
 
 const SNAPSHOT_PART: u32 = 5;
 
@@ -31,7 +31,7 @@ async fn propose_entries(cluster: &Cluster, count: usize) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn log_is_purged_at_the_entry_limit() {
-    let cluster = Cluster::start(3, steady_options()).await;
+    let cluster = Cluster::start(3, options_for_stable_leader()).await;
     let last = propose_entries(&cluster, 1_000).await;
     for replica in cluster.running() {
         cluster.applied(replica, last).await;
@@ -50,7 +50,7 @@ async fn log_is_purged_at_the_byte_limit() {
         keep_log_entries: 1_000_000,
         compact_after_bytes: 4 << 20,
         keep_log_bytes: 2 << 20,
-        ..steady_options()
+        ..options_for_stable_leader()
     };
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
@@ -78,7 +78,7 @@ async fn purge_keeps_the_entries_that_a_stopped_follower_lacks() {
         compact_after_entries: 20,
         keep_log_entries: 1_000_000,
         keep_log_bytes: 1 << 30,
-        ..steady_options()
+        ..options_for_stable_leader()
     };
     let mut cluster = Cluster::start(3, options).await;
     let last = propose_entries(&cluster, 300).await;
@@ -136,7 +136,7 @@ async fn log_is_purged_at_the_byte_limit_across_restarts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
-    let mut cluster = Cluster::start(3, steady_options()).await;
+    let mut cluster = Cluster::start(3, options_for_stable_leader()).await;
     cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -160,7 +160,7 @@ async fn follower_that_lacks_purged_entries_gets_a_snapshot() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshot_of_many_parts_is_transferred_completely() {
-    let options = RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..steady_options() };
+    let options = RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..options_for_stable_leader() };
     let mut cluster = Cluster::start(3, options).await;
     let (leader, _) = cluster.leader().await;
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
@@ -205,7 +205,7 @@ async fn cluster_whose_third_host_needs_snapshots(
 #[tokio::test(flavor = "multi_thread")]
 async fn host_that_needs_snapshots_of_several_groups_receives_all_of_them() {
     let groups: Vec<_> = (1..=4).map(GroupId).collect();
-    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, steady_options()).await;
+    let (mut cluster, engine) = cluster_whose_third_host_needs_snapshots(&groups, options_for_stable_leader()).await;
     cluster.open(3, engine).await;
     let has_all = |group| cluster.applied_payloads_of(3, group) == cluster.applied_payloads_of(1, group);
     cluster.until("all snapshots are installed", || groups.iter().copied().all(has_all)).await;
@@ -231,7 +231,7 @@ impl SentParts {
 
     /// Returns the highest number of snapshot transfers that one host sent at once. A transfer counts as running only
     /// until its last observed part, so a refused or cancelled transfer does not count as running forever.
-    fn peak_of_one_sender(&self) -> usize {
+    fn peak_concurrent_transfers_per_host(&self) -> usize {
         let running_at = |sender: ReplicaId, position: usize| {
             self.spans.iter().filter(|((from, _), span)| *from == sender && span.contains(&position)).count()
         };
@@ -240,8 +240,8 @@ impl SentParts {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
-    let options = RaftOptions { snapshot_bytes_per_second: 8 << 20, ..steady_options() };
+async fn host_with_many_snapshots_to_send_sends_only_the_allowed_number_at_once() {
+    let options = RaftOptions { snapshot_bytes_per_second: 8 << 20, ..options_for_stable_leader() };
     // Use so many groups that, even if hosts 1 and 2 each lead about half of them, one host has more snapshots to send
     // than it may send at once.
     let groups: Vec<_> = (1..).map(GroupId).take(2 * MAX_SNAPSHOT_SENDS + 1).collect();
@@ -264,8 +264,8 @@ async fn host_that_owes_many_snapshots_sends_only_the_allowed_number_at_once() {
         let sent = sent.lock();
         let has_repeated =
             |group: &GroupId| sent.transfers_of_group.get(group).is_some_and(|transfers| *transfers >= 2);
-        groups.iter().all(has_repeated) && sent.peak_of_one_sender() >= MAX_SNAPSHOT_SENDS
+        groups.iter().all(has_repeated) && sent.peak_concurrent_transfers_per_host() >= MAX_SNAPSHOT_SENDS
     };
     cluster.until("overlapping transfers, and two transfers of each group", all_have_competed).await;
-    assert_eq!(sent.lock().peak_of_one_sender(), MAX_SNAPSHOT_SENDS);
+    assert_eq!(sent.lock().peak_concurrent_transfers_per_host(), MAX_SNAPSHOT_SENDS);
 }

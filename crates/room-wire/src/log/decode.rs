@@ -112,7 +112,7 @@ impl Decoder<'_> {
             25 => self.configure_queue(body),
             29 => self.send_again(body),
             30 => self.push_again(body),
-            34 => self.send_run(body),
+            34 => self.decode_merged_sends(body),
             commit::FIELD => self.commit(body),
             _ => rare::decode(kind, body),
         }
@@ -210,7 +210,7 @@ impl Decoder<'_> {
 
     /// Decodes a `MergedSends`: several queue sends of one session, combined into one command. A `MergedSends` uses the same
     /// protobuf message as `SendItems`, with one item per send.
-    fn send_run(&mut self, body: &[u8]) -> Decoded<Operation> {
+    fn decode_merged_sends(&mut self, body: &[u8]) -> Decoded<Operation> {
         match self.send_items(body)? {
             Operation::SendItems(SendItems { room, queue, create, sender, items, options }) if options.is_empty() => {
                 Ok(Operation::MergedSends(MergedSends { room, queue, create, sender, items }))
@@ -233,7 +233,7 @@ impl Decoder<'_> {
                 (6, value) => lease_ms = value.uint()?,
                 (7, value) => consumer = value.text()?,
                 (8, value) => receiver = session_receiver(value.bytes()?)?,
-                (9, value) => receiver = self.request_receiver(value.bytes()?)?,
+                (9, value) => receiver = self.decode_request_receiver(value.bytes()?)?,
                 (10, value) => again = value.flag()?,
                 (11, value) => take = value.flag()?,
                 (12, value) => window = decode_u32_field(value)?,
@@ -255,7 +255,7 @@ impl Decoder<'_> {
         }))
     }
 
-    fn request_receiver(&mut self, body: &[u8]) -> Decoded<Receiver> {
+    fn decode_request_receiver(&mut self, body: &[u8]) -> Decoded<Receiver> {
         let (mut participant, mut request_id) = ("", Bytes::new());
         for field in Fields::of(body) {
             match field? {

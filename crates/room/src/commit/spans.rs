@@ -24,7 +24,7 @@ pub struct CommitSpan {
 
 /// Record of a commit's range of revisions. The record's key holds the last revision, and its value holds the first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct SpanRecord {
+pub(crate) struct CommitSpanRecord {
     pub first: Revision,
 }
 
@@ -39,12 +39,13 @@ pub(crate) struct SpanSummary {
 /// Stores the first and last revision of a commit. Once the room has `TRIM_STEP` more such records than `limit`,
 /// deletes that many of the oldest.
 pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
-    let summary_key = state.keys.commit_summary(room);
+    let summary_key = state.keys.commit_summary_key(room);
     let mut summary: SpanSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
-    state.overlay.put(state.keys.commit(room, span.last), SpanRecord { first: span.first }.encode());
+    state.overlay.put(state.keys.commit(room, span.last), CommitSpanRecord { first: span.first }.encode());
     summary.count += 1;
     if summary.count >= limit + TRIM_STEP {
-        let oldest = ending_after(&state.overlay, &state.keys, room, summary.trimmed_to).take(TRIM_STEP as usize);
+        let oldest = commits_ending_after_revision(&state.overlay, &state.keys, room, summary.trimmed_to)
+            .take(TRIM_STEP as usize);
         for span in oldest.collect::<Result<Vec<_>, _>>()? {
             state.overlay.delete(state.keys.commit(room, span.last));
             summary = SpanSummary { count: summary.count - 1, trimmed_to: span.last };
@@ -55,20 +56,20 @@ pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, lim
 }
 
 /// Iterates over the stored commits whose last revision is above `revision`, oldest first.
-pub(crate) fn ending_after<'a>(
+pub(crate) fn commits_ending_after_revision<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &Keys,
     room: RoomUid,
     revision: Revision,
 ) -> impl Iterator<Item = Result<CommitSpan, TableError>> + 'a {
-    let range = keys.commits_ending_after(room, revision);
+    let range = keys.key_range_of_later_commits(room, revision);
     reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
-        Ok(CommitSpan { first: SpanRecord::decode(value)?.first, last: Keys::parse_trailing_revision(&key)? })
+        Ok(CommitSpan { first: CommitSpanRecord::decode(value)?.first, last: Keys::parse_trailing_revision(&key)? })
     })
 }
 
-impl Record for SpanRecord {
+impl Record for CommitSpanRecord {
     const NAME: &'static str = "commit";
 
     fn write(&self, writer: &mut Writer) {
@@ -76,7 +77,7 @@ impl Record for SpanRecord {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, TableError> {
-        Ok(SpanRecord { first: reader.revision()? })
+        Ok(CommitSpanRecord { first: reader.revision()? })
     }
 }
 
@@ -103,22 +104,24 @@ mod tests {
 
     #[test]
     fn records_of_commits_have_stable_bytes() {
-        let (record, summary) = (SpanRecord { first: Revision(7) }, SpanSummary { count: 2, trimmed_to: Revision(5) });
+        let (record, summary) =
+            (CommitSpanRecord { first: Revision(7) }, SpanSummary { count: 2, trimmed_to: Revision(5) });
         assert_eq!((&record.encode()[..], &summary.encode()[..]), (&[1, 7][..], &[1, 2, 5][..]));
         assert_eq!(
-            (SpanRecord::decode(record.encode()), SpanSummary::decode(summary.encode())),
+            (CommitSpanRecord::decode(record.encode()), SpanSummary::decode(summary.encode())),
             (Ok(record), Ok(summary))
         );
     }
 
     #[test]
-    fn room_over_its_limit_keeps_only_the_newest_commits() {
+    fn room_over_its_commit_record_limit_keeps_only_the_newest_records() {
         let (tables, room, limit) = (MemoryTables::default(), RoomUid { slot: Slot(1), number: RoomNumber(1) }, 10);
         let mut state = State::new(GroupId(1), &tables, Warm::default()).unwrap();
         let span = |number: u64| CommitSpan { first: Revision(3 * number), last: Revision(3 * number + 1) };
         let commits = limit + 2 * TRIM_STEP;
         (1..=commits).for_each(|number| record(&mut state, room, span(number), limit).unwrap());
-        let stored: Result<Vec<_>, _> = ending_after(&state.overlay, &state.keys, room, Revision(0)).collect();
+        let stored: Result<Vec<_>, _> =
+            commits_ending_after_revision(&state.overlay, &state.keys, room, Revision(0)).collect();
         assert_eq!(stored.unwrap(), (commits - limit + 1..=commits).map(span).collect::<Vec<_>>());
     }
 }

@@ -115,7 +115,7 @@ pub(crate) fn record(
     if changes.count > MAX_DOCUMENT_CHANGES {
         delete_oldest_path_change(state, room, &mut changes)?;
     }
-    state.set_document_changes(room, changes);
+    state.set_path_change_summary(room, changes);
     state.emit_change(room, revision, change.of(document));
     Ok(())
 }

@@ -163,7 +163,7 @@ pub(crate) fn store_yjs_client_ids_of_removed_document(
     if clients.is_empty() {
         return Ok(());
     }
-    let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels(room))?;
+    let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels_key(room))?;
     // The labels record holds the project and room name. At an older feature level, the cleanup of a deleted room
     // removes the labels record before the documents. So the record is missing if the cleanup began at the older level.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };

@@ -4,7 +4,7 @@
 //! Change records are keyed by revision, so a search for one key prefix must read all records in a revision range. To
 //! keep the records small, an entry larger than [`MAX_INLINE_BYTES`] is stored under a second key and read only on
 //! demand. A write deletes the oldest records once the room's limits are exceeded. Invariant: every change after the
-//! revision `StateHeader::trimmed_to` is stored.
+//! revision `StateHeader::last_trimmed_revision` is stored.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};
@@ -47,7 +47,7 @@ enum StoredChangeKind {
     /// Holds the encoded entry.
     WrittenInline(Bytes),
     /// The entry was too large to store inline. The encoded entry has `bytes` bytes and is stored under
-    /// [`Keys::large_changed_entry_key`].
+    /// [`Keys::key_of_large_changed_entry`].
     WrittenSeparately {
         bytes: u64,
     },
@@ -78,7 +78,7 @@ impl ChangeRecord {
         let entry = match &self.kind {
             StoredChangeKind::WrittenInline(entry) => Entry::decode(entry.clone())?,
             StoredChangeKind::WrittenSeparately { .. } => {
-                load(reads, &keys.large_changed_entry_key(room, revision))?
+                load(reads, &keys.key_of_large_changed_entry(room, revision))?
                     .ok_or_else(|| damaged(Entry::NAME, "missing for a change"))?
             }
             StoredChangeKind::Deleted => return Ok(EntryChange::Deleted),
@@ -102,7 +102,7 @@ pub(super) fn record(
             entry if entry.len() <= MAX_INLINE_BYTES => StoredChangeKind::WrittenInline(entry),
             entry => {
                 let bytes = entry.len() as u64;
-                state.overlay.put(state.keys.large_changed_entry_key(room, revision), entry);
+                state.overlay.put(state.keys.key_of_large_changed_entry(room, revision), entry);
                 StoredChangeKind::WrittenSeparately { bytes }
             }
         },
@@ -149,7 +149,7 @@ pub(super) fn trim(state: &mut State<'_>, header: &mut StateHeader, room: RoomUi
         header.trimmed_to = revision;
         to_delete.push(state.keys.entry_change(room, revision));
         if let StoredChangeKind::WrittenSeparately { .. } = record.kind {
-            to_delete.push(state.keys.large_changed_entry_key(room, revision));
+            to_delete.push(state.keys.key_of_large_changed_entry(room, revision));
         }
         if header.changes <= max_changes && header.change_bytes <= max_bytes {
             break;
@@ -166,7 +166,7 @@ pub(crate) fn after<'a>(
     room: RoomUid,
     revision: Revision,
 ) -> impl Iterator<Item = Result<(Revision, ChangeRecord), TableError>> + 'a {
-    let range = keys.entry_changes_after(room, revision);
+    let range = keys.entry_changes_key_range(room, revision);
     reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
         Ok((Keys::parse_trailing_revision(&key)?, ChangeRecord::decode(value)?))

@@ -32,7 +32,7 @@ pub(super) fn add_to_expiry_index(
     key: &EntryKey,
     expire_time: Timestamp,
 ) {
-    state.overlay.put(state.keys.entry_expiry(room, expire_time, key), Bytes::new());
+    state.overlay.put(state.keys.entry_expiry_index_key(room, expire_time, key), Bytes::new());
     if header.timer.is_none_or(|timer| expire_time < timer.earliest) {
         set_timer(state, header, room, Some(ExpiryTimer { earliest: expire_time, deadline: expire_time }));
     }
@@ -112,7 +112,7 @@ fn scan_expiry_index_from<'a>(
     room: RoomUid,
     earliest: Timestamp,
 ) -> impl Iterator<Item = Result<(Timestamp, EntryKey), TableError>> + 'a {
-    let range = keys.entry_expiries_from(room, earliest);
+    let range = keys.entry_expiry_key_range(room, earliest);
     reads.scan(&range.start, &range.end).map(|pair| keys.parse_entry_expiry(&pair?.0))
 }
 

@@ -128,7 +128,7 @@ fn remove_from_totals_and_index(
     (header.entries, header.bytes) =
         left.ok_or_else(|| damaged(StateHeader::NAME, "it counts fewer entries than are stored"))?;
     if let Some(expire_time) = entry.expire_time {
-        state.overlay.delete(state.keys.entry_expiry(room, expire_time, key));
+        state.overlay.delete(state.keys.entry_expiry_index_key(room, expire_time, key));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use conclave_types::{Revision, RoomUid};
 use super::{Keys, Tag, key_after};
 
 impl Keys {
-    pub fn commit_summary(&self, room: RoomUid) -> Vec<u8> {
+    pub fn commit_summary_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::CommitSummary, 0)
     }
 
@@ -16,7 +16,7 @@ impl Keys {
     }
 
     /// Returns the key range of the commits whose last revision is above `after`.
-    pub fn commits_ending_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+    pub fn key_range_of_later_commits(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
         key_after(self.commit(room, after))..self.room_key_range_with_tag(room, Tag::Commit).end
     }
 }

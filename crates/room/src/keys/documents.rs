@@ -54,7 +54,7 @@ impl Keys {
         self.departure(names, from)..key_after(self.departure(names, u64::MAX))
     }
 
-    pub fn document_directory(&self, room: RoomUid, path: &DocumentPath) -> Vec<u8> {
+    pub fn document_directory_key(&self, room: RoomUid, path: &DocumentPath) -> Vec<u8> {
         let mut key = self.room(room, Tag::DocumentDirectory, path.as_bytes().len() + 2);
         escape(path.as_bytes(), &mut key);
         key

@@ -47,7 +47,7 @@ impl Keys {
         entry_key_from_utf8(self.parse_room_data(key)?.1)
     }
 
-    pub fn entry_expiry(&self, room: RoomUid, time: Timestamp, key: &EntryKey) -> Vec<u8> {
+    pub fn entry_expiry_index_key(&self, room: RoomUid, time: Timestamp, key: &EntryKey) -> Vec<u8> {
         let mut indexed = self.room(room, Tag::EntryExpiry, 8 + key.as_bytes().len());
         indexed.extend_from_slice(&time.0.to_be_bytes());
         indexed.extend_from_slice(key.as_bytes());
@@ -55,7 +55,7 @@ impl Keys {
     }
 
     /// Returns the range of the expiry index for the entries that expire at `time` or later.
-    pub fn entry_expiries_from(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
+    pub fn entry_expiry_key_range(&self, room: RoomUid, time: Timestamp) -> Range<Vec<u8>> {
         let mut range = self.room_key_range_with_tag(room, Tag::EntryExpiry);
         range.start.extend_from_slice(&time.0.to_be_bytes());
         range
@@ -72,13 +72,13 @@ impl Keys {
     }
 
     /// Returns the range of the changes with revisions above `after`.
-    pub fn entry_changes_after(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
+    pub fn entry_changes_key_range(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
         key_after(self.entry_change(room, after))..self.room_key_range_with_tag(room, Tag::EntryChange).end
     }
 
     /// Returns the key under which a change stores the written entry, if the entry is too large to store inside the
     /// change record.
-    pub fn large_changed_entry_key(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
+    pub fn key_of_large_changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
         self.key_with_revision(room, Tag::ChangedEntry, revision)
     }
 }

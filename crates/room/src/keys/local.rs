@@ -50,7 +50,7 @@ impl Keys {
     }
 
     /// Returns the key range of the chunks that store the compacted document, starting at chunk `index`.
-    pub fn compacted_document_key_range_from(
+    pub fn compacted_document_chunk_key_range(
         &self,
         room: RoomUid,
         document: DocumentNumber,
@@ -72,7 +72,7 @@ impl Keys {
 
     /// Returns the key of one chunk of a version archive, which holds the data of old document versions. `upto` is the
     /// revision of the document compaction that wrote the archive.
-    pub fn archive_chunk(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
+    pub fn archive_chunk_key(&self, room: RoomUid, document: DocumentNumber, upto: Revision, index: u32) -> Vec<u8> {
         let mut key = self.local(room, document, LocalKeyKind::ArchiveChunk as u8);
         key.extend_from_slice(&upto.0.to_be_bytes());
         key.extend_from_slice(&index.to_be_bytes());
@@ -82,22 +82,24 @@ impl Keys {
     /// Returns the key range of all chunks of one archive of old document versions. `upto` is the revision of the
     /// document compaction that wrote the archive.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
-        self.archive_chunk(room, document, upto, 0)..key_after(self.archive_chunk(room, document, upto, u32::MAX))
+        self.archive_chunk_key(room, document, upto, 0)
+            ..key_after(self.archive_chunk_key(room, document, upto, u32::MAX))
     }
 
     /// Returns the key range of the archives that hold the data of old document versions, oldest first. An archive is
     /// keyed by the revision up to which the document was compacted. The range includes only archives whose revision is
     /// above `revision`.
-    pub fn archive_key_range_after(
+    pub fn archive_range_after_revision(
         &self,
         room: RoomUid,
         document: DocumentNumber,
         revision: Revision,
     ) -> Range<Vec<u8>> {
-        key_after(self.archive_chunk(room, document, revision, u32::MAX))..self.local_document_end_key(room, document)
+        key_after(self.archive_chunk_key(room, document, revision, u32::MAX))
+            ..self.local_document_end_key(room, document)
     }
 
-    /// Parses the revision from an archive key, as found in the range that [`Self::archive_key_range_after`] returns.
+    /// Parses the revision from an archive key, as found in the range that [`Self::archive_range_after_revision`] returns.
     pub fn parse_archive_revision(key: &[u8]) -> Result<Revision, TableError> {
         let last = key.last_chunk::<12>().and_then(|last| last.first_chunk::<8>());
         let upto = last.ok_or_else(|| damaged("past of a document", "key"))?;

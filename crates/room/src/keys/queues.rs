@@ -16,7 +16,7 @@ pub(crate) struct QueueNumber(pub u32);
 const HIGHEST_PRIORITY: u8 = 9;
 
 impl Keys {
-    pub fn queue_directory(&self, room: RoomUid, queue: &QueueName) -> Vec<u8> {
+    pub fn queue_directory_key(&self, room: RoomUid, queue: &QueueName) -> Vec<u8> {
         let mut key = self.room(room, Tag::QueueDirectory, 130);
         escape(queue.as_bytes(), &mut key);
         key
@@ -26,7 +26,7 @@ impl Keys {
         self.room_key_range_with_tag(room, Tag::QueueDirectory)
     }
 
-    pub fn queue_headers(&self, room: RoomUid) -> Range<Vec<u8>> {
+    pub fn queue_headers_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
         self.room_key_range_with_tag(room, Tag::QueueHeader)
     }
 
@@ -147,7 +147,7 @@ impl Keys {
     }
 
     /// Returns the key range of the message ids that expire at `at` or later.
-    pub fn message_id_expiries_from(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
+    pub fn message_id_expiry_key_range(&self, room: RoomUid, queue: QueueNumber, at: Timestamp) -> Range<Vec<u8>> {
         let mut from = self.queue(room, Tag::ForgetMessage, queue, 8);
         from.extend_from_slice(&at.0.to_be_bytes());
         from..self.queue_key_range_with_tag(room, Tag::ForgetMessage, queue).end
@@ -163,7 +163,7 @@ impl Keys {
         Ok((at, message))
     }
 
-    pub fn item_group(&self, room: RoomUid, queue: QueueNumber, group: &[u8]) -> Vec<u8> {
+    pub fn item_group_key(&self, room: RoomUid, queue: QueueNumber, group: &[u8]) -> Vec<u8> {
         let mut key = self.queue(room, Tag::ItemGroup, queue, group.len() + 2);
         escape(group, &mut key);
         key

@@ -9,7 +9,7 @@ use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
-    pub fn room_key_counts(&self, room: RoomUid) -> Vec<u8> {
+    pub fn room_key_counts_record_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::RoomKeyCounts, 0)
     }
 
@@ -22,7 +22,7 @@ impl Keys {
         key_after(self.room_key(room, after))..self.room_key_range_with_tag(room, Tag::RoomKey).end
     }
 
-    pub fn room_key_scopes(&self, room: RoomUid, number: RoomKeyNumber) -> Vec<u8> {
+    pub fn room_key_scopes_storage_key(&self, room: RoomUid, number: RoomKeyNumber) -> Vec<u8> {
         [&self.room(room, Tag::RoomKeyScopes, 0)[..], &number.0.to_be_bytes()].concat()
     }
 

@@ -9,19 +9,19 @@ use crate::TableError;
 use crate::codec::damaged;
 
 impl Keys {
-    pub fn secret_count(&self, room: RoomUid) -> Vec<u8> {
+    pub fn secret_count_key(&self, room: RoomUid) -> Vec<u8> {
         self.room(room, Tag::SecretCount, 0)
     }
 
-    pub fn secret_description(&self, room: RoomUid, name: &EntryKey) -> Vec<u8> {
+    pub fn secret_description_key(&self, room: RoomUid, name: &EntryKey) -> Vec<u8> {
         [&self.room(room, Tag::SecretDescription, 0), name.as_bytes()].concat()
     }
 
-    pub fn secret_descriptions(&self, room: RoomUid) -> Range<Vec<u8>> {
+    pub fn secret_descriptions_key_range(&self, room: RoomUid) -> Range<Vec<u8>> {
         self.room_key_range_with_tag(room, Tag::SecretDescription)
     }
 
-    pub fn secret_value(&self, room: RoomUid, name: &EntryKey) -> Vec<u8> {
+    pub fn secret_value_key(&self, room: RoomUid, name: &EntryKey) -> Vec<u8> {
         [&self.room(room, Tag::SecretValue, 0), name.as_bytes()].concat()
     }
 

@@ -110,7 +110,7 @@ proptest! {
         let (queue, other) = (QueueNumber(queue), QueueNumber(other));
         let forget = KEYS.message_id_expiry_key(room, other, Timestamp(later), &text);
         prop_assert_eq!(KEYS.parse_message_id_expiry_key(&forget).unwrap(), (Timestamp(later), text.clone()));
-        let range = KEYS.message_id_expiries_from(room, queue, Timestamp(at));
+        let range = KEYS.message_id_expiry_key_range(room, queue, Timestamp(at));
         prop_assert_eq!(range.contains(&forget), queue == other && later >= at);
 
         let consumer = KEYS.consumer(room, other, &name);
@@ -125,7 +125,7 @@ proptest! {
         let queue = QueueNumber(queue);
         let range = Keys::key_range_from_item_onwards(KEYS.grouped(room, queue, &a, 0));
         prop_assert_eq!(range.contains(&KEYS.grouped(room, queue, &b, item)), a == b);
-        prop_assert_eq!(KEYS.item_group(room, queue, &a) == KEYS.item_group(room, queue, &b), a == b);
+        prop_assert_eq!(KEYS.item_group_key(room, queue, &a) == KEYS.item_group_key(room, queue, &b), a == b);
     }
 
     #[test]
@@ -137,30 +137,30 @@ proptest! {
         let path: DocumentPath = "a/b".parse().unwrap();
         let entry: EntryKey = "a/b".parse().unwrap();
         let keys = |room| [
-            KEYS.state_header(room), KEYS.entry(room, &entry), KEYS.entry_expiry(room, Timestamp(item), &entry),
-            KEYS.entry_change(room, revision), KEYS.large_changed_entry_key(room, revision),
-            KEYS.document_directory(room, &path), KEYS.document_header(room, document),
+            KEYS.state_header(room), KEYS.entry(room, &entry), KEYS.entry_expiry_index_key(room, Timestamp(item), &entry),
+            KEYS.entry_change(room, revision), KEYS.key_of_large_changed_entry(room, revision),
+            KEYS.document_directory_key(room, &path), KEYS.document_header(room, document),
             KEYS.document_clock(room, document, client), KEYS.document_change(room, revision),
             KEYS.document_changes(room), KEYS.deleted_document_marker_key(room, document), KEYS.message_log(room),
             KEYS.document_version(room, document, revision),
-            KEYS.message(room, revision), KEYS.commit_summary(room), KEYS.commit(room, revision),
-            KEYS.room_labels(room), KEYS.session(room, session), KEYS.stored_outcomes_key(room, session, item),
-            KEYS.queue_directory(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
+            KEYS.message(room, revision), KEYS.commit_summary_key(room), KEYS.commit(room, revision),
+            KEYS.room_labels_key(room), KEYS.session(room, session), KEYS.stored_outcomes_key(room, session, item),
+            KEYS.queue_directory_key(room, &name), KEYS.queue_header(room, queue), KEYS.item(room, queue, item),
             KEYS.ready(room, queue, 9, item), KEYS.in_flight(room, queue, item), KEYS.acked(room, queue, item),
             KEYS.delayed(room, queue, Timestamp(item), item), KEYS.item_delay_end_key(room, queue, item),
             KEYS.expiry(room, queue, Timestamp(item), item), KEYS.message_id_key(room, queue, &id),
-            KEYS.message_id_expiry_key(room, queue, Timestamp(item), &id), KEYS.item_group(room, queue, &id),
+            KEYS.message_id_expiry_key(room, queue, Timestamp(item), &id), KEYS.item_group_key(room, queue, &id),
             KEYS.grouped(room, queue, &id, item), KEYS.consumer(room, queue, "worker"),
         ];
         for key in keys(room) {
             prop_assert!(range.contains(&key));
         }
-        prop_assert!(!range.contains(&KEYS.room_header(room)));
+        prop_assert!(!range.contains(&KEYS.room_header_key(room)));
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), room == other);
         }
-        prop_assert_eq!(KEYS.parse_queue_name(&KEYS.queue_directory(room, &name)).unwrap(), name.clone());
-        prop_assert_eq!(KEYS.parse_document_path(&KEYS.document_directory(room, &path)).unwrap(), path.clone());
+        prop_assert_eq!(KEYS.parse_queue_name(&KEYS.queue_directory_key(room, &name)).unwrap(), name.clone());
+        prop_assert_eq!(KEYS.parse_document_path(&KEYS.document_directory_key(room, &path)).unwrap(), path.clone());
         let header = KEYS.document_header(room, document);
         prop_assert!(KEYS.document_headers(room).contains(&header));
         prop_assert_eq!(KEYS.parse_document_number(&header).unwrap(), document);
@@ -171,8 +171,8 @@ proptest! {
         let document = DocumentNumber(number);
         type Make = fn(RoomUid, DocumentNumber, Revision) -> (Vec<u8>, Range<Vec<u8>>);
         let kinds: [Make; 5] = [
-            |room, _, at| (KEYS.commit(room, at), KEYS.commits_ending_after(room, at)),
-            |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_after(room, at)),
+            |room, _, at| (KEYS.commit(room, at), KEYS.key_range_of_later_commits(room, at)),
+            |room, _, at| (KEYS.entry_change(room, at), KEYS.entry_changes_key_range(room, at)),
             |room, _, at| (KEYS.message(room, at), KEYS.messages_after(room, at)),
             |room, _, at| (KEYS.document_change(room, at), KEYS.path_change_key_range_after(room, at)),
             |room, document, at| (KEYS.update(room, document, at), KEYS.updates_after(room, document, at)),
@@ -201,7 +201,7 @@ proptest! {
             let is_expected = selector.matches(&key) && after.as_ref() < Some(&key);
             prop_assert_eq!(range.contains(&KEYS.entry(room, &key)), is_expected);
             prop_assert!(KEYS.state_header(room) < range.start && range.start <= range.end);
-            prop_assert!(range.end <= KEYS.entry_expiries_from(room, Timestamp(0)).start);
+            prop_assert!(range.end <= KEYS.entry_expiry_key_range(room, Timestamp(0)).start);
         }
     }
 
@@ -210,11 +210,11 @@ proptest! {
         room in uid(), times: [u64; 2], a in entry_key(), b in entry_key(),
     ) {
         let [time, other_time] = times.map(Timestamp);
-        let left = KEYS.entry_expiry(room, time, &a);
+        let left = KEYS.entry_expiry_index_key(room, time, &a);
         for other_time in [time, other_time] {
-            let right = KEYS.entry_expiry(room, other_time, &b);
+            let right = KEYS.entry_expiry_index_key(room, other_time, &b);
             prop_assert_eq!(left.cmp(&right), (time, &a).cmp(&(other_time, &b)));
-            prop_assert_eq!(KEYS.entry_expiries_from(room, time).contains(&right), other_time >= time);
+            prop_assert_eq!(KEYS.entry_expiry_key_range(room, time).contains(&right), other_time >= time);
         }
         prop_assert_eq!(KEYS.parse_entry_expiry(&left), Ok((time, a)));
     }
@@ -225,7 +225,7 @@ proptest! {
         let range = KEYS.local_document_key_prefix(room, document)..KEYS.local_document_end_key(room, document);
         let keys = |document| [
             KEYS.local_header(room, document), KEYS.compacted_document_chunk_key(room, document, index),
-            KEYS.update(room, document, Revision(at)), KEYS.archive_chunk(room, document, Revision(at), index),
+            KEYS.update(room, document, Revision(at)), KEYS.archive_chunk_key(room, document, Revision(at), index),
         ];
         for key in keys(other) {
             prop_assert_eq!(range.contains(&key), document == other);
@@ -234,12 +234,12 @@ proptest! {
             prop_assert_eq!(KEYS.parse_replica_local_key(&key).unwrap(), (room, other));
         }
         let [header, chunk, update, past] = keys(document);
-        let chunks = KEYS.compacted_document_key_range_from(room, document, 0);
+        let chunks = KEYS.compacted_document_chunk_key_range(room, document, 0);
         prop_assert!(chunks.contains(&chunk) && !chunks.contains(&header) && !chunks.contains(&update));
         prop_assert!(!KEYS.updates_after(room, document, Revision(0)).contains(&past));
         let versions = KEYS.document_versions(room, document);
         prop_assert_eq!(versions.contains(&KEYS.document_version(room, other, Revision(at))), document == other);
-        prop_assert_eq!(KEYS.compacted_document_key_range_from(room, document, 1).contains(&chunk), index > 0);
+        prop_assert_eq!(KEYS.compacted_document_chunk_key_range(room, document, 1).contains(&chunk), index > 0);
         let clocks = KEYS.document_clocks(room, document);
         let clock = KEYS.document_clock(room, other, YjsClient(at));
         prop_assert_eq!(clocks.contains(&clock), document == other);
@@ -247,7 +247,7 @@ proptest! {
     }
 
     #[test]
-    fn former_document_key_ranges_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
+    fn key_ranges_of_removed_documents_cover_only_their_room_and_path(rooms: [bool; 2], paths: [bool; 2], a: u64, b: u64) {
         let name = |is_longer: bool| if is_longer { "aa" } else { "a" };
         let names = |is_longer| Keys::room_name_key_prefix(Slot(1), &"p".parse().unwrap(), &name(is_longer).parse().unwrap());
         let range = KEYS.former_documents_key_range(&names(rooms[0]), &name(paths[0]).parse().unwrap(), a);
@@ -263,11 +263,11 @@ proptest! {
     #[test]
     fn version_archive_key_is_in_the_scan_range_of_every_earlier_revision(room in uid(), number: u32, a: u64, b: u64, index: u32) {
         let (document, a, b) = (DocumentNumber(number), Revision(a), Revision(b));
-        let chunk = KEYS.archive_chunk(room, document, a, index);
+        let chunk = KEYS.archive_chunk_key(room, document, a, index);
         prop_assert_eq!(Keys::parse_archive_revision(&chunk).unwrap(), a);
         prop_assert_eq!(KEYS.past(room, document, b).contains(&chunk), a == b);
-        prop_assert_eq!(KEYS.archive_key_range_after(room, document, b).contains(&chunk), a > b);
-        prop_assert_eq!(chunk.cmp(&KEYS.archive_chunk(room, document, b, index)), a.cmp(&b));
+        prop_assert_eq!(KEYS.archive_range_after_revision(room, document, b).contains(&chunk), a > b);
+        prop_assert_eq!(chunk.cmp(&KEYS.archive_chunk_key(room, document, b, index)), a.cmp(&b));
     }
 
     #[test]
@@ -293,7 +293,7 @@ fn key_encoding_is_stable() {
         KEYS.parse_room_directory_key(&KEYS.directory(room.slot, &project, &name)),
         Ok((room.slot, project, name))
     );
-    assert_eq!(KEYS.room_header(room), [0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0]);
+    assert_eq!(KEYS.room_header_key(room), [0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0]);
     assert_eq!(
         KEYS.ready(room, QueueNumber(5), 2, 6),
         [0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 0x32, 0, 0, 0, 5, 7, 0, 0, 0, 0, 0, 0, 0, 6]
@@ -324,7 +324,7 @@ fn key_encoding_is_stable() {
     );
     assert_eq!(KEYS.expiry(room, queue, time, 6), of_queue(0x38, &[of_time, of_item].concat()));
     assert_eq!(KEYS.grouped(room, queue, b"g", 6), of_queue(0x39, &[&b"g\x00\x00"[..], &of_item].concat()));
-    assert_eq!(KEYS.item_group(room, queue, b"g"), of_queue(0x3a, b"g\x00\x00"));
+    assert_eq!(KEYS.item_group_key(room, queue, b"g"), of_queue(0x3a, b"g\x00\x00"));
     assert_eq!(KEYS.acked(room, queue, 6), of_queue(0x3b, &of_item));
     assert_eq!(KEYS.consumer(room, queue, "c"), of_queue(0x3d, b"c\x00\x00"));
 
@@ -336,7 +336,7 @@ fn key_encoding_is_stable() {
     assert_eq!(clock, of_room(&[0x23, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6]));
     let version = KEYS.document_version(room, document, Revision(6));
     assert_eq!(version, of_room(&[0x21, 0, 0, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.document_directory(room, &path), of_room(b"\x25a/b\x00\x00"));
+    assert_eq!(KEYS.document_directory_key(room, &path), of_room(b"\x25a/b\x00\x00"));
     assert_eq!(KEYS.document_change(room, Revision(6)), of_room(&[0x26, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(KEYS.document_changes(room), of_room(&[0x27]));
     assert_eq!(KEYS.deleted_document_marker_key(room, document), of_room(&[0x28, 0, 0, 0, 5]));
@@ -346,7 +346,7 @@ fn key_encoding_is_stable() {
     assert_eq!(KEYS.local_header(room, document), local(&[0]));
     assert_eq!(KEYS.compacted_document_chunk_key(room, document, 6), local(&[1, 0, 0, 0, 6]));
     assert_eq!(KEYS.update(room, document, Revision(6)), local(&[2, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.archive_chunk(room, document, Revision(6), 7), local(&[3, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 7]));
+    assert_eq!(KEYS.archive_chunk_key(room, document, Revision(6), 7), local(&[3, 0, 0, 0, 0, 0, 0, 0, 6, 0, 0, 0, 7]));
     let at =
         |kind, rest: &[u8]| [&[0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, kind][..], rest].concat();
     for (timer, kind) in QueueTimer::ALL.into_iter().zip([1, 2, 8, 9, 10]) {
@@ -363,9 +363,12 @@ fn encoding_of_state_keys_is_stable() {
     let key = "a/b".parse().unwrap();
     assert_eq!(KEYS.state_header(room), of_room(&[0x50]));
     assert_eq!(KEYS.entry(room, &key), of_room(b"\x51a/b"));
-    assert_eq!(KEYS.entry_expiry(room, Timestamp(8), &key), of_room(b"\x52\x00\x00\x00\x00\x00\x00\x00\x08a/b"));
+    assert_eq!(
+        KEYS.entry_expiry_index_key(room, Timestamp(8), &key),
+        of_room(b"\x52\x00\x00\x00\x00\x00\x00\x00\x08a/b")
+    );
     assert_eq!(KEYS.entry_change(room, Revision(6)), of_room(&[0x53, 0, 0, 0, 0, 0, 0, 0, 6]));
-    assert_eq!(KEYS.large_changed_entry_key(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
+    assert_eq!(KEYS.key_of_large_changed_entry(room, Revision(6)), of_room(&[0x54, 0, 0, 0, 0, 0, 0, 0, 6]));
     assert_eq!(
         KEYS.due(Timestamp(8), &Due::Entries(room)),
         [0, 3, 3, 0, 0, 0, 0, 0, 0, 0, 8, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7, 12]
@@ -376,7 +379,7 @@ fn encoding_of_state_keys_is_stable() {
 fn encoding_of_commit_keys_is_stable() {
     let room = RoomUid { slot: Slot(0x0102), number: RoomNumber(7) };
     let of_room = |rest: &[u8]| [&[0, 3, 2, 1, 2, 0, 0, 0, 0, 0, 0, 0, 7][..], rest].concat();
-    assert_eq!(KEYS.commit_summary(room), of_room(&[0x03]));
+    assert_eq!(KEYS.commit_summary_key(room), of_room(&[0x03]));
     assert_eq!(KEYS.commit(room, Revision(6)), of_room(&[0x04, 0, 0, 0, 0, 0, 0, 0, 6]));
 }
 
@@ -385,12 +388,12 @@ fn layout_of_the_keys_for_secrets_and_room_keys_is_stable() {
     let room = RoomUid { slot: Slot(5), number: RoomNumber(6) };
     let (name, number) = ("a/b".parse().unwrap(), conclave_types::RoomKeyNumber(258));
     let rows: [(Vec<u8>, &[u8]); 6] = [
-        (KEYS.secret_count(room), b"\x70"),
-        (KEYS.secret_description(room, &name), b"\x71a/b"),
-        (KEYS.secret_value(room, &name), b"\x72a/b"),
-        (KEYS.room_key_counts(room), b"\x80"),
+        (KEYS.secret_count_key(room), b"\x70"),
+        (KEYS.secret_description_key(room, &name), b"\x71a/b"),
+        (KEYS.secret_value_key(room, &name), b"\x72a/b"),
+        (KEYS.room_key_counts_record_key(room), b"\x80"),
         (KEYS.room_key(room, number), b"\x81\0\0\x01\x02"),
-        (KEYS.room_key_scopes(room, number), b"\x82\0\0\x01\x02"),
+        (KEYS.room_key_scopes_storage_key(room, number), b"\x82\0\0\x01\x02"),
     ];
     for (key, end) in rows {
         assert_eq!(key, [&[0, 3, 2, 0, 5, 0, 0, 0, 0, 0, 0, 0, 6], end].concat());

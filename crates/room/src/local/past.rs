@@ -91,7 +91,7 @@ pub(super) fn keep(
     let bytes = past.encode();
     let chunks = (0..).zip(bytes.chunks(CHUNK_BYTES));
     Ok(chunks
-        .map(|(index, chunk)| (keys.archive_chunk(room, number, upto, index), Some(bytes.slice_ref(chunk))))
+        .map(|(index, chunk)| (keys.archive_chunk_key(room, number, upto, index), Some(bytes.slice_ref(chunk))))
         .collect())
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn past(
     number: DocumentNumber,
     version: Revision,
 ) -> Result<VersionArchive, TableError> {
-    let beyond = keys.archive_key_range_after(room, number, version);
+    let beyond = keys.archive_range_after_revision(room, number, version);
     let first = reads.scan(&beyond.start, &beyond.end).next().transpose()?;
     let (first, _) = first.ok_or_else(|| damaged(VersionArchive::NAME, "missing for a version"))?;
     let range = keys.past(room, number, Keys::parse_archive_revision(&first)?);
@@ -126,7 +126,7 @@ pub(super) fn sweep(
 ) -> Result<bool, TableError> {
     let mut before = Revision(0);
     loop {
-        let beyond = keys.archive_key_range_after(room, number, before);
+        let beyond = keys.archive_range_after_revision(room, number, before);
         let Some((first, _)) = reads.scan(&beyond.start, &beyond.end).next().transpose()? else { return Ok(true) };
         let upto = Keys::parse_archive_revision(&first)?;
         let (from, to) = (keys.document_version(room, number, before), keys.document_version(room, number, upto));

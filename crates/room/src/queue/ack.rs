@@ -104,7 +104,7 @@ impl Held {
         }
     }
 
-    pub fn loss_mark(&self) -> DisconnectMark {
+    pub fn disconnect_mark(&self) -> DisconnectMark {
         match self {
             Held::Alone(in_flight) => in_flight.loss_mark,
             Held::Packed(packed) => packed.lease().map_or(DisconnectMark::Unmarked, |lease| lease.loss_mark),
@@ -256,7 +256,7 @@ fn remove_acked_items(state: &mut State<'_>, queue: &mut Queue, current: &[(u64,
 
 fn settle(state: &mut State<'_>, queue: &mut Queue, item: u64, in_flight: &InFlightRecord) -> Result<(), TableError> {
     let (room, number) = (queue.room, queue.number);
-    state.set_in_flight(room, number, item, None);
+    state.set_in_flight_record(room, number, item, None);
     if in_flight.has_options {
         let record = queue.item(state, item)?;
         return queue.remove(state, item, &record);

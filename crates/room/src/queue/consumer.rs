@@ -111,7 +111,7 @@ impl Queue {
     /// Writes the ranges of leased item numbers into the records of all consumers.
     fn add_lease_ranges_to_consumers(&self, state: &mut State<'_>) -> Result<(), TableError> {
         let mut consumers: BTreeMap<String, ItemRanges> = BTreeMap::new();
-        for (item, _, held) in self.all_leases(state)? {
+        for (item, _, held) in self.leased_items_with_deadlines(state)? {
             consumers.entry(held.consumer().to_owned()).or_default().add(item);
         }
         for (consumer, items) in consumers {

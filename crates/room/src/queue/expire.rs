@@ -8,7 +8,7 @@ use bytes::Bytes;
 use conclave_types::{FeatureLevel, Revision, RoomUid, Timestamp};
 
 use super::ack::Held;
-use super::lost_lease::{ExpiredLease, flag_leases_lost_in_same_crash_as_later_lease};
+use super::lost_lease::{ExpiredLease, flag_leases_sharing_a_crash};
 use super::nack::FailedDelivery;
 use super::packed::{lowest_possible_pack_start, packs_that_may_have_leases};
 use super::place::Left;
@@ -158,13 +158,13 @@ impl Queue {
     fn scan_leases(&self, state: &State<'_>, budget: &mut Budget) -> Result<Leases, TableError> {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
-        let mut all = self.all_leases(state)?;
+        let mut all = self.leased_items_with_deadlines(state)?;
         // At feature level 1, the queue handles expired leases in item order, and treats each expired lease as a
         // separate failure.
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
-            are_close = flag_leases_lost_in_same_crash_as_later_lease(&all);
+            are_close = flag_leases_sharing_a_crash(&all);
         }
         for ((item, deadline, held), is_close_to_later) in all.into_iter().zip(are_close) {
             let next_scan = match deadline < clock {
@@ -183,13 +183,13 @@ impl Queue {
     }
 
     /// Returns all in-flight items in item order, with their lease deadlines.
-    pub fn all_leases(&self, state: &State<'_>) -> Result<Vec<(u64, Timestamp, Held)>, TableError> {
+    pub fn leased_items_with_deadlines(&self, state: &State<'_>) -> Result<Vec<(u64, Timestamp, Held)>, TableError> {
         let items = self.header.leased_from..self.header.last_item + 1;
         let first_pack = lowest_possible_pack_start(items.start);
         self.leases_in_item_range(state, items, first_pack)
     }
 
-    /// Returns the leases of the items in the range `items`, like [`Self::all_leases`].
+    /// Returns the leases of the items in the range `items`, like [`Self::leased_items_with_deadlines`].
     ///
     /// Several items can share one record (a pack), which is keyed by its first item number. That number may be below
     /// `items.start`. `first_pack` must not be above the key of any pack that holds an item of the range.

@@ -49,7 +49,7 @@ impl Apply for ExtendLeases {
             match held {
                 Held::Alone(in_flight) => {
                     let extended = InFlightRecord { deadline, lease_ms, ..Arc::unwrap_or_clone(in_flight) };
-                    state.set_in_flight(room, queue.number, item, Some(Arc::new(extended)));
+                    state.set_in_flight_record(room, queue.number, item, Some(Arc::new(extended)));
                 }
                 Held::Packed(packed) => {
                     queue.change_lease_of_packed_item(state, &packed, |lease| PackLease {

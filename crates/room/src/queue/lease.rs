@@ -64,7 +64,7 @@ impl Apply for LeaseItems {
     }
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
-        let queue = Queue::find_queue_or_create_if(state, self.room, &self.queue, self.create)?;
+        let queue = Queue::find_or_optionally_create(state, self.room, &self.queue, self.create)?;
         let deliveries = if self.may_be_retry() { self.held(state, &queue)? } else { Vec::new() };
         if !deliveries.is_empty() {
             return Ok(self.unchanged(state, deliveries)?);
@@ -92,7 +92,7 @@ impl LeaseItems {
         if settings.state != QueueState::Active {
             return Ok(0);
         }
-        let available = queue.header.ready() + self.count_crash_suspects_for_consumer(state, queue)?;
+        let available = queue.header.ready() + self.count_deliverable_crash_suspects(state, queue)?;
         let mut most = available.min(u64::from(self.max_items)).min(MAX_BATCH_ITEMS as u64);
         if self.take {
             return Ok(most as usize);
@@ -109,7 +109,7 @@ impl LeaseItems {
 
     /// Returns the number of items in the queue that are suspected of crashing a consumer. Returns 0 if this command's
     /// consumer may not receive a suspected item now.
-    fn count_crash_suspects_for_consumer(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
+    fn count_deliverable_crash_suspects(&self, state: &State<'_>, queue: &Queue) -> Result<u64, TableError> {
         let suspects = queue.header.suspects.len() as u64;
         if suspects == 0 || self.take {
             return Ok(0);
@@ -171,7 +171,7 @@ impl LeaseItems {
         let (clock, revision) = (state.clock(), state.next_revision(self.room)?);
         let lease_ms = if self.lease_ms == 0 { queue.header.settings.lease_ms } else { self.lease_ms };
         let deadline = if self.take { clock } else { clock.plus_ms(lease_ms) };
-        let suspect = match self.count_crash_suspects_for_consumer(state, &queue)? {
+        let suspect = match self.count_deliverable_crash_suspects(state, &queue)? {
             0 => None,
             _ => queue.take_next_crash_suspect(state)?,
         };
@@ -207,7 +207,7 @@ impl LeaseItems {
                 } else {
                     let history = DeliveryHistory { attempts: attempt, ..ready_item.history };
                     let in_flight = self.in_flight(&lease, record, history);
-                    state.set_in_flight(self.room, queue.number, ready_item.number, Some(Arc::new(in_flight)));
+                    state.set_in_flight_record(self.room, queue.number, ready_item.number, Some(Arc::new(in_flight)));
                 }
             }
             deliveries.extend(item.map(|record| {

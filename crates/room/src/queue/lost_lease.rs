@@ -104,7 +104,7 @@ impl RecentLeaseDeadlines {
 
 /// Returns one flag for each lease. The flag is true if the lease's consumer also holds a later-expiring lease that was
 /// probably lost in the same crash. `leases` must be sorted by deadline.
-pub(crate) fn flag_leases_lost_in_same_crash_as_later_lease(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
+pub(crate) fn flag_leases_sharing_a_crash(leases: &[(u64, Timestamp, Held)]) -> Vec<bool> {
     let mut later: BTreeMap<&str, RecentLeaseDeadlines> = BTreeMap::new();
     let mut are_close = Vec::with_capacity(leases.len());
     for (_, deadline, held) in leases.iter().rev() {
@@ -132,7 +132,7 @@ impl Queue {
         let end = LeaseDeadline { deadline: lease.deadline, lease_ms: lease.held.lease_ms() };
         let is_close_to_earlier = record.losses.add(end);
         let is_shared = is_close_to_earlier || lease.is_close_to_later;
-        let kind = match lease.held.loss_mark() {
+        let kind = match lease.held.disconnect_mark() {
             DisconnectMark::Lost => FailureKind::ConsumerLost,
             DisconnectMark::SharedLoss => FailureKind::SharedLoss,
             DisconnectMark::Unmarked if record.suspect == Some(lease.item) => FailureKind::ConsumerLost,

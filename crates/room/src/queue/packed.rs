@@ -72,7 +72,9 @@ impl Queue {
         if wanted == 0 {
             return Ok(candidates);
         }
-        for found in packs_from(&state.overlay, &state.keys, (self.room, self.number), self.header.fresh.from) {
+        for found in
+            scan_packs_from_item_number(&state.overlay, &state.keys, (self.room, self.number), self.header.fresh.from)
+        {
             let (first, pack) = found?;
             for place in pack.fresh.iter() {
                 let in_pack = PositionInPack { first, place, bytes: pack.sizes[place as usize] };
@@ -279,7 +281,7 @@ fn item_at_pack_index(bodies: &Bodies, place: u32) -> Result<Item, TableError> {
 }
 
 /// Iterates over a queue's packs (batches of items stored together) that begin at item number `first` or later.
-pub(crate) fn packs_from<'r, R: TableReads + ?Sized>(
+pub(crate) fn scan_packs_from_item_number<'r, R: TableReads + ?Sized>(
     reads: &'r R,
     keys: &Keys,
     (room, queue): (RoomUid, QueueNumber),
@@ -303,7 +305,7 @@ pub(crate) fn packs_that_may_have_leases<'r, R: TableReads + ?Sized>(
     firsts: Range<u64>,
 ) -> impl Iterator<Item = Result<(u64, Pack), TableError>> + use<'r, R> {
     let last = if header.fresh.count == 0 { u64::MAX } else { header.fresh.from };
-    packs_from(reads, keys, id, firsts.start)
+    scan_packs_from_item_number(reads, keys, id, firsts.start)
         .take_while(move |pack| pack.as_ref().map_or(true, |(first, _)| *first <= last && *first < firsts.end))
 }
 

@@ -65,7 +65,7 @@ impl Queue {
             self.watch(state, QueueTimer::Expiry, expires);
         }
         if let Some(group) = &item.group {
-            let key = state.keys.item_group(self.room, self.number, group);
+            let key = state.keys.item_group_key(self.room, self.number, group);
             if state.overlay.get(&key)?.is_some() {
                 let waiting = state.keys.grouped(self.room, self.number, group, number);
                 state.overlay.put(waiting, bytes::Bytes::new());
@@ -163,7 +163,7 @@ impl Queue {
         number: u64,
         group: &[u8],
     ) -> Result<(), TableError> {
-        let key = state.keys.item_group(self.room, self.number, group);
+        let key = state.keys.item_group_key(self.room, self.number, group);
         let present: ItemGroup = load(&state.overlay, &key)?.ok_or_else(|| damaged(ItemGroup::NAME, "missing"))?;
         if present.head != number {
             return Ok(());
@@ -275,7 +275,7 @@ impl Queue {
     pub fn end_lease(&mut self, state: &mut State<'_>, number: u64, held: Held) -> Result<InFlightRecord, TableError> {
         let in_flight = match held {
             Held::Alone(in_flight) => {
-                state.set_in_flight(self.room, self.number, number, None);
+                state.set_in_flight_record(self.room, self.number, number, None);
                 Arc::unwrap_or_clone(in_flight)
             }
             Held::Packed(packed) => self.move_leased_item_to_own_record(state, &packed)?,

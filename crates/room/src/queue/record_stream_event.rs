@@ -65,12 +65,12 @@ fn set_disconnect_state_of_leases(
     leases: Vec<(u64, Held)>,
     mark_of: impl Fn(u64) -> DisconnectMark,
 ) -> Result<Outcome, TableError> {
-    for (item, held) in leases.into_iter().filter(|(item, held)| held.loss_mark() != mark_of(*item)) {
+    for (item, held) in leases.into_iter().filter(|(item, held)| held.disconnect_mark() != mark_of(*item)) {
         let loss_mark = mark_of(item);
         match held {
             Held::Alone(in_flight) => {
                 let marked = InFlightRecord { loss_mark, ..(*in_flight).clone() };
-                state.set_in_flight(queue.room, queue.number, item, Some(marked.into()));
+                state.set_in_flight_record(queue.room, queue.number, item, Some(marked.into()));
             }
             Held::Packed(packed) => {
                 queue.change_lease_of_packed_item(state, &packed, |lease| PackLease { loss_mark, ..lease })?;
@@ -86,7 +86,7 @@ fn fail_leases_of_disconnected_client(
     mut queue: Queue,
     leases: Vec<(u64, Held)>,
 ) -> Result<Outcome, TableError> {
-    let marked = leases.into_iter().filter_map(|(item, held)| match held.loss_mark() {
+    let marked = leases.into_iter().filter_map(|(item, held)| match held.disconnect_mark() {
         DisconnectMark::Lost => Some((item, held, FailureKind::ConsumerLost)),
         DisconnectMark::SharedLoss => Some((item, held, FailureKind::SharedLoss)),
         DisconnectMark::Unmarked => None,

@@ -51,7 +51,7 @@ impl SendItems {
         drops: &mut Budget,
     ) -> Result<Outcome, ApplyError> {
         state.attribute_command_to(&self.sender);
-        let mut queue = Queue::find_queue_or_create_if(state, self.room, &self.queue, self.create)?;
+        let mut queue = Queue::find_or_optionally_create(state, self.room, &self.queue, self.create)?;
         if queue.header.settings.state == QueueState::Closed {
             return Err(Refusal::QueueClosed.into());
         }

@@ -16,8 +16,8 @@ pub fn first_commit_ending_at_or_after(
     revision: Revision,
 ) -> Result<Option<CommitSpan>, TableError> {
     let keys = Keys::new(group);
-    let Some(summary) = load::<SpanSummary>(reads, &keys.commit_summary(room))? else { return Ok(None) };
+    let Some(summary) = load::<SpanSummary>(reads, &keys.commit_summary_key(room))? else { return Ok(None) };
     // Start after the deleted records, to avoid reading their RocksDB tombstones.
     let after = Revision(revision.0.saturating_sub(1)).max(summary.trimmed_to);
-    spans::ending_after(reads, &keys, room, after).next().transpose()
+    spans::commits_ending_after_revision(reads, &keys, room, after).next().transpose()
 }

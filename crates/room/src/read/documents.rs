@@ -68,7 +68,7 @@ pub fn document(
     path: &DocumentPath,
 ) -> Result<Option<DocumentView>, TableError> {
     let keys = Keys::new(group);
-    let number: Option<DocumentNumber> = load(reads, &keys.document_directory(room, path))?;
+    let number: Option<DocumentNumber> = load(reads, &keys.document_directory_key(room, path))?;
     let Some(number) = number else { return Ok(None) };
     let header = named(reads, &keys, room, &keys.document_header(room, number))?;
     Ok(header.map(|header| DocumentView::of(number, header)))
@@ -95,7 +95,7 @@ pub fn list_documents(
 ) -> Result<Vec<DocumentView>, TableError> {
     let keys = Keys::new(group);
     let all = keys.document_directory_key_range(room);
-    let from = after.as_ref().map_or(all.start, |path| keys.document_directory(room, path));
+    let from = after.as_ref().map_or(all.start, |path| keys.document_directory_key(room, path));
     let mut documents = Vec::new();
     for pair in reads.scan(&from, &all.end) {
         if documents.len() >= limit {
@@ -172,7 +172,7 @@ pub fn is_copy_of_former_document(
 ) -> Result<bool, TableError> {
     let keys = Keys::new(group);
     let clients = || copy.range(FIRST_IDENTIFYING_CLIENT..).map(|(client, _)| *client);
-    if let Some(number) = load(reads, &keys.document_directory(room, path))? {
+    if let Some(number) = load(reads, &keys.document_directory_key(room, path))? {
         for client in clients() {
             if document_clock(reads, group, room, number, client)? > 0 {
                 return Ok(false);
@@ -234,7 +234,7 @@ fn records_of_documents_formerly_at_path<'a>(
     room: RoomUid,
     path: &DocumentPath,
 ) -> Result<Pairs<'a>, TableError> {
-    let Some(labels): Option<RoomLabels> = load(reads, &keys.room_labels(room))? else {
+    let Some(labels): Option<RoomLabels> = load(reads, &keys.room_labels_key(room))? else {
         return Ok(Box::new(std::iter::empty()));
     };
     let names = Keys::room_name_key_prefix(room.slot, &labels.project, &labels.name);
@@ -294,7 +294,7 @@ pub fn compacted_document(
     number: DocumentNumber,
 ) -> Result<Option<Bytes>, TableError> {
     let Some(header) = local_header(reads, group, room, number)? else { return Ok(None) };
-    let range = Keys::new(group).compacted_document_key_range_from(room, number, 0);
+    let range = Keys::new(group).compacted_document_chunk_key_range(room, number, 0);
     let mut base = BytesMut::new();
     for pair in reads.scan(&range.start, &range.end) {
         base.extend_from_slice(&pair?.1);

@@ -17,7 +17,7 @@ use crate::queue::consumer::ConsumerRecord;
 use crate::queue::item::DelayedUntil;
 use crate::queue::lease::delivered;
 use crate::queue::pack::{Bodies, Pack};
-use crate::queue::packed::{lowest_possible_pack_start, packs_from, packs_that_may_have_leases};
+use crate::queue::packed::{lowest_possible_pack_start, packs_that_may_have_leases, scan_packs_from_item_number};
 use crate::queue::{DeliveryHistory, InFlightRecord, Item, QueueHeader};
 use crate::room::RoomHeader;
 use crate::state::load;
@@ -152,7 +152,7 @@ pub fn item(
     }
     // The item's record exists, but the item is in none of the state indexes. An unindexed item is valid only while its
     // room is being deleted.
-    match load::<RoomHeader>(reads, &keys.room_header(room))? {
+    match load::<RoomHeader>(reads, &keys.room_header_key(room))? {
         Some(header) if header.state == RoomState::Active => Err(damaged(Item::NAME, "it has no state")),
         _ => Ok(None),
     }
@@ -247,7 +247,7 @@ fn packed<'r>(
         ItemStatus::Ready if header.fresh.count == 0 => return Box::new(std::iter::empty()),
         ItemStatus::Ready => {
             let first = header.fresh.from.max(lowest_possible_pack_start(next));
-            Box::new(packs_from(reads, &keys, (room, queue), first))
+            Box::new(scan_packs_from_item_number(reads, &keys, (room, queue), first))
         }
         _ => {
             let first = lowest_possible_pack_start(next.max(header.leased_from));

@@ -91,7 +91,7 @@ pub(super) fn find(
     room: RoomUid,
     name: &QueueName,
 ) -> Result<Option<(QueueNumber, QueueHeader)>, TableError> {
-    let number: Option<QueueNumber> = load(reads, &keys.queue_directory(room, name))?;
+    let number: Option<QueueNumber> = load(reads, &keys.queue_directory_key(room, name))?;
     let Some(number) = number else { return Ok(None) };
     Ok(named(reads, keys, room, &keys.queue_header(room, number))?.map(|header| (number, header)))
 }
@@ -165,7 +165,7 @@ fn find_consumer(
     consumer: &str,
 ) -> Result<Option<ConsumerRecord>, TableError> {
     let keys = Keys::new(group);
-    let number: Option<QueueNumber> = load(reads, &keys.queue_directory(room, name))?;
+    let number: Option<QueueNumber> = load(reads, &keys.queue_directory_key(room, name))?;
     let Some(number) = number else { return Ok(None) };
     load(reads, &keys.consumer(room, number, consumer))
 }
@@ -179,7 +179,7 @@ pub fn consumers(
     limit: usize,
 ) -> Result<Vec<ConsumerView>, TableError> {
     let keys = Keys::new(group);
-    let number: Option<QueueNumber> = load(reads, &keys.queue_directory(room, name))?;
+    let number: Option<QueueNumber> = load(reads, &keys.queue_directory_key(room, name))?;
     let Some(number) = number else { return Ok(Vec::new()) };
     let range = keys.consumers(room, number);
     let pairs = reads.scan(&range.start, &range.end).take(limit);
@@ -202,7 +202,7 @@ pub fn list_queues(
 ) -> Result<Vec<QueueView>, TableError> {
     let keys = Keys::new(group);
     let all = keys.queue_directory_key_range(room);
-    let from = after.as_ref().map_or(all.start, |name| keys.queue_directory(room, name));
+    let from = after.as_ref().map_or(all.start, |name| keys.queue_directory_key(room, name));
     let mut queues = Vec::new();
     for pair in reads.scan(&from, &all.end) {
         if queues.len() >= limit {
@@ -225,7 +225,7 @@ pub fn queues_changed_after(
     room: RoomUid,
     after: Revision,
 ) -> Result<Vec<(Revision, QueueView)>, TableError> {
-    let headers = Keys::new(group).queue_headers(room);
+    let headers = Keys::new(group).queue_headers_key_range(room);
     let mut changed = Vec::new();
     for pair in reads.scan(&headers.start, &headers.end) {
         let header = QueueHeader::decode(pair?.1)?;

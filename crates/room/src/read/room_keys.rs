@@ -25,7 +25,7 @@ pub fn room_key(
 ) -> Result<Option<RoomKeyView>, TableError> {
     let keys = Keys::new(group);
     let key = load(reads, &keys.room_key(room, number))?;
-    key.map(|key| with_scopes(reads, &keys, room, number, key)).transpose()
+    key.map(|key| load_key_view_with_scopes(reads, &keys, room, number, key)).transpose()
 }
 
 /// Returns up to `limit` keys that have numbers above `after` and have not expired at `now`, oldest first.
@@ -41,18 +41,18 @@ pub fn unexpired_room_keys(
     crate::room_key::after(reads, keys, room, after)
         .filter(|stored| !stored.as_ref().is_ok_and(|(_, key)| key.is_expired_at(now)))
         .take(limit)
-        .map(|stored| stored.and_then(|(number, key)| with_scopes(reads, &keys, room, number, key)))
+        .map(|stored| stored.and_then(|(number, key)| load_key_view_with_scopes(reads, &keys, room, number, key)))
         .collect()
 }
 
-fn with_scopes(
+fn load_key_view_with_scopes(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
     room: RoomUid,
     number: RoomKeyNumber,
     key: RoomKey,
 ) -> Result<RoomKeyView, TableError> {
-    let scopes = load(reads, &keys.room_key_scopes(room, number))?;
+    let scopes = load(reads, &keys.room_key_scopes_storage_key(room, number))?;
     let RoomKeyScopes(scopes) = scopes.ok_or_else(|| damaged(RoomKeyScopes::NAME, "missing"))?;
     Ok(RoomKeyView { number, key, scopes })
 }

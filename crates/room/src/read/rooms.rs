@@ -47,8 +47,8 @@ pub fn room(
     uid: RoomUid,
 ) -> Result<Option<RoomRecord>, TableError> {
     let keys = Keys::new(group);
-    let Some(header) = load::<RoomHeader>(reads, &keys.room_header(uid))? else { return Ok(None) };
-    let Some(labels) = load::<RoomLabels>(reads, &keys.room_labels(uid))? else {
+    let Some(header) = load::<RoomHeader>(reads, &keys.room_header_key(uid))? else { return Ok(None) };
+    let Some(labels) = load::<RoomLabels>(reads, &keys.room_labels_key(uid))? else {
         return match header.state {
             RoomState::Deleting => Ok(None),
             RoomState::Active => Err(damaged(RoomLabels::NAME, "missing for a room that exists")),
@@ -76,7 +76,7 @@ pub fn revision(
     group: GroupId,
     uid: RoomUid,
 ) -> Result<Option<Revision>, TableError> {
-    let header: Option<RoomHeader> = load(reads, &Keys::new(group).room_header(uid))?;
+    let header: Option<RoomHeader> = load(reads, &Keys::new(group).room_header_key(uid))?;
     Ok(header.filter(|header| header.state == RoomState::Active).map(|header| header.revision))
 }
 

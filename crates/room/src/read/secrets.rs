@@ -15,8 +15,8 @@ pub fn secret(
     name: &EntryKey,
 ) -> Result<Option<(SecretDescription, EncryptedSecret)>, TableError> {
     let keys = Keys::new(group);
-    let Some(description) = load(reads, &keys.secret_description(room, name))? else { return Ok(None) };
-    let value = load(reads, &keys.secret_value(room, name))?;
+    let Some(description) = load(reads, &keys.secret_description_key(room, name))? else { return Ok(None) };
+    let value = load(reads, &keys.secret_value_key(room, name))?;
     Ok(Some((description, value.ok_or_else(|| damaged(EncryptedSecret::NAME, "missing"))?)))
 }
 
@@ -27,7 +27,7 @@ pub fn secrets(
     room: RoomUid,
 ) -> Result<Vec<(EntryKey, SecretDescription)>, TableError> {
     let keys = Keys::new(group);
-    let range = keys.secret_descriptions(room);
+    let range = keys.secret_descriptions_key_range(room);
     let described = reads.scan(&range.start, &range.end).map(|pair| {
         let (key, value) = pair?;
         Ok((keys.parse_secret_name(&key)?, SecretDescription::decode(value)?))

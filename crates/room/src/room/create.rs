@@ -51,7 +51,7 @@ impl Apply for CreateRoom {
         };
         let labels = RoomLabels { project, name, metadata, annotations };
         state.overlay.put(entry, room.number.encode());
-        state.overlay.put(state.keys.room_labels(room), labels.encode());
+        state.overlay.put(state.keys.room_labels_key(room), labels.encode());
         state.set_room(room, Some(header));
         Ok(Outcome::RoomCreated { room, revision })
     }

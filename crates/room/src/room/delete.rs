@@ -28,7 +28,7 @@ impl Apply for DeleteRoom {
         if expected_etag.is_some_and(|etag| etag != header.etag) {
             return Err(Refusal::EtagMismatch.into());
         }
-        let labels: RoomLabels = load(&state.overlay, &state.keys.room_labels(room))?
+        let labels: RoomLabels = load(&state.overlay, &state.keys.room_labels_key(room))?
             .ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
         state.overlay.delete(state.keys.directory(room.slot, &labels.project, &labels.name));
         state.schedule(state.clock(), &Due::Purge(room));

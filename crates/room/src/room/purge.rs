@@ -52,7 +52,7 @@ pub(crate) fn purge(
         }
     }
     if is_last {
-        state.overlay.delete(state.keys.room_labels(room));
+        state.overlay.delete(state.keys.room_labels_key(room));
         state.set_room(room, None);
     } else {
         state.schedule(state.clock(), &Due::Purge(room));
@@ -90,7 +90,7 @@ fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step
     let remembers_documents = state.level >= FeatureLevel(2);
     // Keep the room's labels record until the last document is removed. The labels record holds the project and room
     // name, which form the key under which each deleted document is remembered.
-    let from = if remembers_documents { key_after(state.keys.room_labels(room)) } else { range.start };
+    let from = if remembers_documents { key_after(state.keys.room_labels_key(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {
         let has_read_enough = step.documents.len() >= STEP_DOCUMENTS || clients_read >= STEP_CLIENTS;

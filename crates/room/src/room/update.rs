@@ -36,7 +36,7 @@ impl Apply for UpdateRoom {
         if expected_etag.is_some_and(|etag| etag != header.etag) {
             return Err(Refusal::EtagMismatch.into());
         }
-        let key = state.keys.room_labels(room);
+        let key = state.keys.room_labels_key(room);
         let mut labels: RoomLabels =
             load(&state.overlay, &key)?.ok_or_else(|| damaged(RoomLabels::NAME, "missing for a room that exists"))?;
         labels.metadata = metadata.unwrap_or(labels.metadata);

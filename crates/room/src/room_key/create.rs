@@ -64,7 +64,7 @@ impl Apply for CreateRoomKey {
         };
         let key = RoomKey { participant, role, format, create_time: now, state: key_state };
         state.overlay.put(state.keys.room_key(room, number), key.encode());
-        state.overlay.put(state.keys.room_key_scopes(room, number), RoomKeyScopes(scopes).encode());
+        state.overlay.put(state.keys.room_key_scopes_storage_key(room, number), RoomKeyScopes(scopes).encode());
         let revision = state.next_revision(room)?;
         let is_invite = invite.is_some();
         let format = invite.map_or(key.format, |invite| RoomKeyFormat { prefix: invite.prefix, short: false });

@@ -2,7 +2,7 @@
 
 use conclave_types::{EntryKey, Revision, RoomUid};
 
-use super::{SecretCount, find_for_change};
+use super::{SecretCount, load_secret_and_check_version};
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Tables};
@@ -27,12 +27,12 @@ impl Apply for DeleteSecret {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let DeleteSecret { room, name, if_version } = self;
-        if find_for_change(state, room, &name, if_version)?.is_none() {
+        if load_secret_and_check_version(state, room, &name, if_version)?.is_none() {
             return Ok(Outcome::SecretDeleted { revision: state.revision(room)?, existed: false });
         }
         SecretCount(SecretCount::load(state, room)?.0.saturating_sub(1)).store(state, room);
-        state.overlay.delete(state.keys.secret_description(room, &name));
-        state.overlay.delete(state.keys.secret_value(room, &name));
+        state.overlay.delete(state.keys.secret_description_key(room, &name));
+        state.overlay.delete(state.keys.secret_value_key(room, &name));
         Ok(Outcome::SecretDeleted { revision: state.next_revision(room)?, existed: true })
     }
 }

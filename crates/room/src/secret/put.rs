@@ -3,7 +3,7 @@
 use conclave_types::limits::MAX_SECRETS;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid};
 
-use super::{EncryptedSecret, SecretCount, SecretDescription, find_for_change};
+use super::{EncryptedSecret, SecretCount, SecretDescription, load_secret_and_check_version};
 use crate::codec::Record;
 use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
@@ -33,7 +33,7 @@ impl Apply for PutSecret {
 
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError> {
         let PutSecret { room, name, writer, value, if_version } = self;
-        if find_for_change(state, room, &name, if_version)?.is_none() {
+        if load_secret_and_check_version(state, room, &name, if_version)?.is_none() {
             let SecretCount(count) = SecretCount::load(state, room)?;
             if count as usize >= MAX_SECRETS {
                 return Err(Refusal::SecretLimit.into());
@@ -42,8 +42,8 @@ impl Apply for PutSecret {
         }
         let revision = state.next_revision(room)?;
         let description = SecretDescription { version: revision, update_time: state.clock(), updated_by: writer };
-        state.overlay.put(state.keys.secret_description(room, &name), description.encode());
-        state.overlay.put(state.keys.secret_value(room, &name), value.encode());
+        state.overlay.put(state.keys.secret_description_key(room, &name), description.encode());
+        state.overlay.put(state.keys.secret_value_key(room, &name), value.encode());
         Ok(Outcome::SecretPut { revision })
     }
 }

@@ -34,7 +34,7 @@ impl CurrentEntryOutcomes {
     /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
-        let outcome = self.encoded.with_length(|writer| stored_outcome::write(outcome, writer))?;
+        let outcome = self.encoded.write_with_length_prefix(|writer| stored_outcome::write(outcome, writer))?;
         self.outcomes.push((sequence, outcome));
         Ok(())
     }
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn long_outcome_of_a_commit_and_its_neighbours_are_found_before_and_after_encoding() {
+    fn long_commit_outcome_and_adjacent_outcomes_are_found_and_survive_encoding() {
         let posted = |revision| Outcome::Posted { revision: Revision(revision) };
         let results = (2..=101).map(posted).collect();
         let long = Outcome::Committed(Committed { first_revision: Revision(2), revision: Revision(101), results });

@@ -12,7 +12,7 @@ use crate::document::{DocumentMetadata, YjsClientClock};
 use crate::entry::StateHeader;
 use crate::keys::{Keys, QueueNumber};
 use crate::message::MessageLogSummary;
-use crate::queue::packed::{lowest_possible_pack_start, packs_from};
+use crate::queue::packed::{lowest_possible_pack_start, scan_packs_from_item_number};
 use crate::queue::{AckedBlock, Backlog, InFlightRecord, Pack, Packed, QueueHeader, ack_block_number_of_item};
 use crate::room::{RoomHeader, RoomState};
 use crate::session::SessionRecord;
@@ -26,7 +26,7 @@ impl State<'_> {
 
     pub fn room(&mut self, room: RoomUid) -> Result<Option<RoomHeader>, TableError> {
         let State { keys, overlay, records, .. } = self;
-        records.rooms.get(&room, || load(overlay, &keys.room_header(room))).map(Option::<&_>::copied)
+        records.rooms.get(&room, || load(overlay, &keys.room_header_key(room))).map(Option::<&_>::copied)
     }
 
     /// Returns the room's current revision, for a command that makes no visible change.
@@ -49,7 +49,10 @@ impl State<'_> {
     pub fn queue_number(&mut self, room: RoomUid, name: &QueueName) -> Result<Option<QueueNumber>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let key = (room, name.clone());
-        records.queue_numbers.get(&key, || load(overlay, &keys.queue_directory(room, name))).map(Option::<&_>::copied)
+        records
+            .queue_numbers
+            .get(&key, || load(overlay, &keys.queue_directory_key(room, name)))
+            .map(Option::<&_>::copied)
     }
 
     pub fn set_queue_number(&mut self, room: RoomUid, name: QueueName, number: Option<QueueNumber>) {
@@ -97,7 +100,7 @@ impl State<'_> {
         self.records.in_flight.peek(&(room, queue, item)).cloned()
     }
 
-    pub fn set_in_flight(
+    pub fn set_in_flight_record(
         &mut self,
         room: RoomUid,
         queue: QueueNumber,
@@ -131,7 +134,7 @@ impl State<'_> {
         // packs hold a single item. Only if there is none, scan from 127 items earlier. That wider scan is slow when it
         // has to read 127 single-item packs.
         for from in [item, lowest_possible_pack_start(item)] {
-            for pack in packs_from(overlay, keys, (room, queue), from) {
+            for pack in scan_packs_from_item_number(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
                 if first > item {
                     break;
@@ -206,7 +209,7 @@ impl State<'_> {
     ) -> Result<Option<DocumentNumber>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let key = (room, path.clone());
-        let number = records.document_numbers.get(&key, || load(overlay, &keys.document_directory(room, path)))?;
+        let number = records.document_numbers.get(&key, || load(overlay, &keys.document_directory_key(room, path)))?;
         Ok(number.copied())
     }
 
@@ -273,7 +276,7 @@ impl State<'_> {
         Ok(changes.copied().unwrap_or_default())
     }
 
-    pub fn set_document_changes(&mut self, room: RoomUid, changes: PathChangeSummary) {
+    pub fn set_path_change_summary(&mut self, room: RoomUid, changes: PathChangeSummary) {
         self.records.document_changes.set(room, Some(changes));
     }
 

@@ -13,7 +13,7 @@ pub(super) fn write(committed: &Committed, writer: &mut Writer) -> Result<(), Ta
     writer.revision(committed.first_revision);
     writer.revision(committed.revision);
     for result in &committed.results {
-        super::write(&count_revision_backwards(result.clone(), committed.revision)?, writer)?;
+        super::write(&toggle_absolute_and_relative_revision(result.clone(), committed.revision)?, writer)?;
     }
     Ok(())
 }
@@ -23,14 +23,14 @@ pub(super) fn read(reader: &mut Reader) -> Result<Committed, TableError> {
         Committed { first_revision: reader.revision()?, revision: reader.revision()?, results: Vec::new() };
     while !reader.is_at_end() {
         let result = read_single_write(reader.u8()?, reader)?;
-        committed.results.push(count_revision_backwards(result, committed.revision)?);
+        committed.results.push(toggle_absolute_and_relative_revision(result, committed.revision)?);
     }
     Ok(committed)
 }
 
 /// Replaces the outcome's revision by `last` minus that revision. Applying the function to its own result restores the
 /// revision.
-fn count_revision_backwards(mut outcome: Outcome, last: Revision) -> Result<Outcome, TableError> {
+fn toggle_absolute_and_relative_revision(mut outcome: Outcome, last: Revision) -> Result<Outcome, TableError> {
     let (Outcome::EntryPut { revision, .. }
     | Outcome::EntryAdded { revision, .. }
     | Outcome::EntryDeleted { revision, .. }
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn outcome_of_128_sends_in_an_old_room_takes_at_most_1_kib() {
+    fn outcome_of_128_sends_with_high_revision_and_item_numbers_takes_at_most_1_kib() {
         let (first, count) = (1 << 50, MAX_COMMIT_WRITES as u64);
         let sent = |step| Outcome::Sent {
             first_item: 30_000_000_000 + step,

@@ -92,7 +92,7 @@ pub(super) fn audit(tables: &MemoryTables) {
     let is_orphan = |id: &&(RoomUid, SessionId)| seen.active.contains_key(&id.0) && !seen.sessions.contains_key(*id);
     assert_eq!(seen.kept.keys().find(is_orphan), None, "stored outcomes without a session");
     audit_timers(&seen, &keys, header.due_from);
-    audit_former_documents(&seen, &keys, header.clock);
+    audit_deleted_and_renamed_documents(&seen, &keys, header.clock);
 }
 
 /// Checks that the index of timer deadlines holds exactly the timers that the stored records refer to.
@@ -149,7 +149,7 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
 }
 
 /// Checks that each deleted or renamed document has both of its records: one keyed by path and one keyed by number.
-fn audit_former_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
+fn audit_deleted_and_renamed_documents(seen: &Seen, keys: &Keys, clock: Timestamp) {
     assert!(seen.departures.keys().eq(seen.departed.keys()), "departures without a summary, or a summary of none");
     let mut former = BTreeSet::new();
     for (names, departed) in &seen.departed {

@@ -152,7 +152,7 @@ fn queues_changed_after_a_given_revision_are_listed() {
 }
 
 #[test]
-fn changing_and_purging_a_room_in_one_entry_succeeds() {
+fn changing_and_purging_a_room_in_one_log_entry_succeeds() {
     let mut shard = Shard::with_room();
     let applied = shard.entry(vec![
         send(&["a"]).into(),

@@ -43,7 +43,7 @@ fn preparation() -> [Operation; 10] {
 fn prepared_room() -> Shard {
     let mut shard = Shard::with_room();
     shard.entry(preparation().map(Into::into).into());
-    shard.move_applied_clock(200);
+    shard.advance_clock_with_empty_entry(200);
     assert_eq!((shard.revision(), shard.sizes()), (PREPARED, (1, 4)));
     shard
 }
@@ -75,7 +75,7 @@ fn writes_of_every_kind() -> Vec<Operation> {
 }
 
 /// Returns the outcome of a commit of [`writes_of_every_kind`] to [`prepared_room`].
-fn outcome_of_every_kind() -> Outcome {
+fn outcome_of_all_write_kinds() -> Outcome {
     committed(PREPARED + 1, 25, writes_and_outcomes().into_iter().map(|(_, outcome)| outcome))
 }
 
@@ -84,7 +84,7 @@ fn outcome_of_every_kind() -> Outcome {
 fn assert_refused(shard: &mut Shard, commit: impl Into<Command>, refused: Outcome) {
     // Apply a log entry first, to bring the stored clock up to date. Otherwise the refused commit's log entry would
     // change the stored clock.
-    shard.move_applied_clock(0);
+    shard.advance_clock_with_empty_entry(0);
     let before = shard.tables.clone();
     let applied = shard.entry(vec![commit.into()]);
     assert_eq!(applied.outcomes, [refused]);

@@ -41,7 +41,7 @@ fn unconditional_write() -> impl Strategy<Value = Operation> {
     });
     let write = prop_oneof![4 => put_or_add, 1 => select(KEYS).prop_map(delete_entry)];
     (write, select(vec!["ann", "bob"]), any::<bool>()).prop_map(|(mut write, writer, return_previous)| {
-        entry_write_of(&mut write).return_previous = return_previous;
+        common_entry_write_fields(&mut write).return_previous = return_previous;
         written_by(writer, write)
     })
 }
@@ -61,7 +61,7 @@ pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
         Just(EntryCondition::Absent),
         Just(EntryCondition::Present),
         (1..12u64).prop_map(|revision| EntryCondition::Revision(Revision(revision))),
-        (select(PREFIXES), 0..12u64).prop_map(|(prefix, since)| unchanged_since(prefix, since)),
+        (select(PREFIXES), 0..12u64).prop_map(|(prefix, since)| prefix_unchanged_condition(prefix, since)),
     ];
     prop_oneof![
         6 => unconditional_write(),
@@ -99,25 +99,25 @@ fn step() -> impl Strategy<Value = Step> {
 
 fn run_step(shard: &mut Shard, model: &mut Model, step: Step) {
     match step {
-        Step::Run(operation) => run_on_both(shard, model, operation),
+        Step::Run(operation) => run_on_shard_and_model(shard, model, operation),
         Step::WriteIfLastRevision(mut write) => {
-            let stored = model.entries.get(&entry_write_of(&mut write).key);
+            let stored = model.entries.get(&common_entry_write_fields(&mut write).key);
             let revision = stored.map_or(model.revision, |entry| entry.revision);
-            run_on_both(shard, model, only_if(EntryCondition::Revision(revision), write));
+            run_on_shard_and_model(shard, model, only_if(EntryCondition::Revision(revision), write));
         }
         Step::WriteIfUnchanged { write, prefix, revisions } => {
-            let condition = unchanged_since(prefix, model.revision.0.saturating_sub(revisions));
-            run_on_both(shard, model, only_if(condition, write));
+            let condition = prefix_unchanged_condition(prefix, model.revision.0.saturating_sub(revisions));
+            run_on_shard_and_model(shard, model, only_if(condition, write));
         }
         Step::Wait(ms) => {
-            shard.move_applied_clock(ms);
+            shard.advance_clock_with_empty_entry(ms);
             model.now = Timestamp(shard.now);
         }
     }
 }
 
 /// Applies an operation to the shard and to the model. Compares the outcomes, and the changes that watchers get.
-fn run_on_both(shard: &mut Shard, model: &mut Model, operation: Operation) {
+fn run_on_shard_and_model(shard: &mut Shard, model: &mut Model, operation: Operation) {
     let changes_before = model.changes.len();
     let applied = shard.entry(vec![operation.clone().into()]);
     assert_eq!(applied.outcomes, [model.apply(operation)]);
@@ -145,7 +145,7 @@ fn assert_same_entries(shard: &Shard, model: &Model, prefix: &str) {
 
 fn assert_same_changes(shard: &Shard, model: &Model, prefix: &str) {
     let header = shard.state_header();
-    assert_eq!((shard.revision(), header.trimmed_to), (model.revision.0, model.trimmed_to()));
+    assert_eq!((shard.revision(), header.trimmed_to), (model.revision.0, model.last_trimmed_revision()));
     assert_eq!(header.limits, model.limits);
     let (mut listed, mut read_to) = (Vec::new(), header.trimmed_to);
     while read_to < model.revision {

@@ -90,7 +90,7 @@ fn compacted_document_spanning_several_chunks_round_trips() {
         large.truncate(length);
         assert!(swap(&mut shard, &large, 2));
         assert_eq!(base(&shard).unwrap(), large);
-        let chunks = crate::keys::Keys::new(GROUP).compacted_document_key_range_from(ROOM, DOCUMENT, 0);
+        let chunks = crate::keys::Keys::new(GROUP).compacted_document_chunk_key_range(ROOM, DOCUMENT, 0);
         assert_eq!(shard.tables.scan(&chunks.start, &chunks.end).count(), length.div_ceil(1 << 16));
     }
 }

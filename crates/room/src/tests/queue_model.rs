@@ -411,13 +411,13 @@ impl ShardAndModel {
         self.plain.follow(&self.look(), is_done);
         let (tables, keys) = (&self.shard.tables, Keys::new(GROUP));
         for name in self.plain.queues.keys().cloned().collect::<Vec<_>>() {
-            let number = tables.get(&keys.queue_directory(ROOM, &name.parse().unwrap())).unwrap().unwrap();
+            let number = tables.get(&keys.queue_directory_key(ROOM, &name.parse().unwrap())).unwrap().unwrap();
             let number = QueueNumber::decode(number).unwrap();
             let is_remembered = |item| {
                 let block = tables.get(&keys.acked(ROOM, number, ack_block_number_of_item(item))).unwrap();
                 block.is_some_and(|block| AckedBlock::decode(block).unwrap().acked_attempt_of_item(item).is_some())
             };
-            self.plain.sync_expired_acks_from_shard(&name, is_remembered);
+            self.plain.drop_acks_expired_in_shard(&name, is_remembered);
             let header = tables.get(&keys.queue_header(ROOM, number)).unwrap().unwrap();
             let suspects = QueueHeader::decode(header).unwrap().suspects;
             let suspects: Vec<u64> = suspects.into_iter().map(|suspect| suspect.item).collect();

@@ -431,7 +431,7 @@ proptest! {
     }
 
     #[test]
-    fn key_value_state_is_the_same_however_its_commands_are_split(steps in state_steps()) {
+    fn key_value_state_is_the_same_however_commands_are_split_into_log_entries(steps in state_steps()) {
         assert_same_state_for_any_split(&steps)?;
     }
 

@@ -10,7 +10,7 @@ use crate::{InviteSettings, Operation, Outcome, Refusal, RoomKeyFormat, RoomKeyS
 
 const INVITE_TTL_MS: u64 = 1_000;
 
-fn key_for(participant: &str, prefix: &str) -> CreateRoomKey {
+fn create_key_command(participant: &str, prefix: &str) -> CreateRoomKey {
     CreateRoomKey {
         room: ROOM,
         participant: participant.parse().unwrap(),
@@ -25,7 +25,7 @@ fn key_for(participant: &str, prefix: &str) -> CreateRoomKey {
 
 fn invite_for(participant: &str) -> CreateRoomKey {
     let invite = Some(InviteSettings { prefix: "inv_".into(), ttl_ms: INVITE_TTL_MS });
-    CreateRoomKey { invite, ..key_for(participant, "rk_") }
+    CreateRoomKey { invite, ..create_key_command(participant, "rk_") }
 }
 
 fn redeem(number: u32) -> Operation {
@@ -60,9 +60,10 @@ fn listed(shard: &Shard) -> Vec<u32> {
 }
 
 #[test]
-fn number_of_a_revoked_key_is_not_issued_again_and_no_effect_is_emitted() {
+fn revoked_key_number_is_not_reused_and_key_commands_emit_no_effects() {
     let mut shard = Shard::with_room();
-    let operations = [key_for("bob", "rk_").into(), revoke(1), revoke(1), key_for("bob", "rk_").into()];
+    let operations =
+        [create_key_command("bob", "rk_").into(), revoke(1), revoke(1), create_key_command("bob", "rk_").into()];
     let applied = shard.entry(operations.map(Into::into).into());
     let revoked = |existed| Outcome::RoomKeyRevoked { revision: Revision(3), existed };
     assert_eq!(applied.outcomes, [issued(2, 1, false), revoked(true), revoked(false), issued(4, 2, false)]);
@@ -70,7 +71,7 @@ fn number_of_a_revoked_key_is_not_issued_again_and_no_effect_is_emitted() {
 }
 
 #[test]
-fn invite_is_redeemed_once_and_the_lifetime_of_its_key_counts_from_then() {
+fn invite_can_be_redeemed_only_once_and_its_keys_lifetime_starts_at_redemption() {
     let mut shard = Shard::with_room();
     let invite = CreateRoomKey { ttl_ms: Some(MINUTE), ..invite_for("bob") };
     assert_eq!(shard.run(Operation::from(invite)), issued(2, 1, true));
@@ -93,7 +94,7 @@ fn expired_revoked_or_absent_invite_is_not_found() {
     shard.wait(INVITE_TTL_MS);
     let revoked = create(&mut shard, invite_for("bob"));
     shard.run(revoke(revoked));
-    let never_invited = create(&mut shard, key_for("bob", "rk_"));
+    let never_invited = create(&mut shard, create_key_command("bob", "rk_"));
     for number in [expired, redeemed_and_expired, revoked, never_invited, 99] {
         assert_eq!(shard.run(redeem(number)), Outcome::Refused(Refusal::InviteNotFound), "{number}");
     }
@@ -101,11 +102,11 @@ fn expired_revoked_or_absent_invite_is_not_found() {
 }
 
 #[test]
-fn reused_request_id_returns_neither_another_participants_key_nor_another_invites_key() {
+fn reusing_a_request_id_for_another_participant_or_invite_is_refused() {
     let mut shard = Shard::with_room();
     let reused = Outcome::Refused(Refusal::RequestIdReused);
     assert_eq!(shard.run(request("create", invite_for("bob").into())), issued(2, 1, true));
-    assert_eq!(shard.run(request("create", key_for("bob", "other_").into())), issued(2, 1, true));
+    assert_eq!(shard.run(request("create", create_key_command("bob", "other_").into())), issued(2, 1, true));
     assert_eq!(shard.run(request("create", invite_for("eve").into())), reused);
     assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
     assert_eq!(shard.run(request("redeem", redeem(1))), issued(3, 1, false));
@@ -116,31 +117,39 @@ fn reused_request_id_returns_neither_another_participants_key_nor_another_invite
 #[test]
 fn replace_deletes_only_the_participants_keys_and_invites_with_the_same_prefix() {
     let mut shard = Shard::with_room();
-    for key in [key_for("bob", "rk_"), invite_for("bob"), key_for("bob", "view_"), key_for("eve", "rk_")] {
+    for key in [
+        create_key_command("bob", "rk_"),
+        invite_for("bob"),
+        create_key_command("bob", "view_"),
+        create_key_command("eve", "rk_"),
+    ] {
         create(&mut shard, key);
     }
-    create(&mut shard, CreateRoomKey { replace: true, ..key_for("bob", "rk_") });
+    create(&mut shard, CreateRoomKey { replace: true, ..create_key_command("bob", "rk_") });
     assert_eq!(listed(&shard), [3, 4, 5]);
 }
 
 #[test]
 fn full_room_accepts_a_key_only_in_place_of_a_replaced_revoked_or_expired_one() {
     let mut shard = Shard::with_room();
-    let expiring_key = create(&mut shard, CreateRoomKey { ttl_ms: Some(INVITE_TTL_MS), ..key_for("bob", "rk_") });
+    let expiring_key =
+        create(&mut shard, CreateRoomKey { ttl_ms: Some(INVITE_TTL_MS), ..create_key_command("bob", "rk_") });
     let expiring_invite = create(&mut shard, invite_for("bob"));
-    shard.entry((2..MAX_ROOM_KEYS).map(|index| Operation::from(key_for(&index.to_string(), "rk_")).into()).collect());
-    let (one_more, full) = (Operation::from(key_for("eve", "rk_")), Outcome::Refused(Refusal::RoomKeyLimit));
+    shard.entry(
+        (2..MAX_ROOM_KEYS).map(|index| Operation::from(create_key_command(&index.to_string(), "rk_")).into()).collect(),
+    );
+    let (one_more, full) = (Operation::from(create_key_command("eve", "rk_")), Outcome::Refused(Refusal::RoomKeyLimit));
     assert_eq!(shard.run(one_more.clone()), full);
     assert!(shard.count_reads_of_command(one_more.clone()) < MAX_ROOM_KEYS + 10, "the scan reads no scopes");
 
-    let replacement = create(&mut shard, CreateRoomKey { replace: true, ..key_for("7", "rk_") });
+    let replacement = create(&mut shard, CreateRoomKey { replace: true, ..create_key_command("7", "rk_") });
     shard.run(revoke(replacement));
-    create(&mut shard, key_for("eve", "rk_"));
+    create(&mut shard, create_key_command("eve", "rk_"));
     assert_eq!(shard.run(one_more.clone()), full);
 
     shard.wait(INVITE_TTL_MS);
-    create(&mut shard, key_for("eve", "rk_"));
-    create(&mut shard, key_for("eve", "rk_"));
+    create(&mut shard, create_key_command("eve", "rk_"));
+    create(&mut shard, create_key_command("eve", "rk_"));
     assert_eq!([state_of(&shard, expiring_key), state_of(&shard, expiring_invite)], [None, None]);
     assert_eq!((shard.run(one_more), listed(&shard).len()), (full, MAX_ROOM_KEYS));
 }
@@ -148,21 +157,21 @@ fn full_room_accepts_a_key_only_in_place_of_a_replaced_revoked_or_expired_one() 
 #[test]
 fn expired_key_stays_stored_but_unlisted_while_the_room_has_space() {
     let mut shard = Shard::with_room();
-    let expired = create(&mut shard, CreateRoomKey { ttl_ms: Some(1), ..key_for("bob", "rk_") });
+    let expired = create(&mut shard, CreateRoomKey { ttl_ms: Some(1), ..create_key_command("bob", "rk_") });
     shard.wait(1);
-    let newer = create(&mut shard, key_for("eve", "rk_"));
+    let newer = create(&mut shard, create_key_command("eve", "rk_"));
     assert!(state_of(&shard, expired).is_some());
     assert_eq!(listed(&shard), [newer]);
 }
 
 #[test]
-fn room_that_has_issued_the_highest_number_refuses_new_keys() {
+fn room_that_has_used_up_its_key_numbers_refuses_new_keys() {
     let mut shard = Shard::with_room();
     // Write a counter record which says that the room has created 2^31 - 2 room keys, and that none of them still
     // exists.
-    shard.tables.put(Keys::new(GROUP).room_key_counts(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
-    assert_eq!(create(&mut shard, key_for("bob", "rk_")), RoomKeyNumber::MAX.0);
-    assert_eq!(shard.run(Operation::from(key_for("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));
+    shard.tables.put(Keys::new(GROUP).room_key_counts_record_key(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
+    assert_eq!(create(&mut shard, create_key_command("bob", "rk_")), RoomKeyNumber::MAX.0);
+    assert_eq!(shard.run(Operation::from(create_key_command("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));
 }
 
 #[test]
@@ -170,7 +179,7 @@ fn deleted_room_refuses_writes_and_loses_its_keys() {
     let mut shard = Shard::with_room();
     create(&mut shard, invite_for("bob"));
     shard.run(delete_room());
-    for operation in [key_for("bob", "rk_").into(), redeem(1), revoke(1)] {
+    for operation in [create_key_command("bob", "rk_").into(), redeem(1), revoke(1)] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
     }
     shard.advance();

@@ -207,7 +207,7 @@ pub(super) fn set_room(operation: &mut Operation, uid: RoomUid) {
         | Operation::PostMessage(PostMessage { room, .. })
         | Operation::UpdateStateLimits(UpdateStateLimits { room, .. }) => *room = uid,
         Operation::PutEntry(_) | Operation::AddToEntry(_) | Operation::DeleteEntry(_) => {
-            entry_write_of(operation).room = uid;
+            common_entry_write_fields(operation).room = uid;
         }
         _ => panic!("not an operation on what a room holds"),
     }

@@ -22,11 +22,11 @@ fn stored(shard: &Shard, name: &str) -> Option<(SecretDescription, EncryptedSecr
     read::secret(&shard.tables, GROUP, ROOM, &name.parse().unwrap()).unwrap()
 }
 
-fn put_at(revision: u64) -> Outcome {
+fn secret_put_outcome(revision: u64) -> Outcome {
     Outcome::SecretPut { revision: Revision(revision) }
 }
 
-fn deleted_at(revision: u64, existed: bool) -> Outcome {
+fn secret_deleted_outcome(revision: u64, existed: bool) -> Outcome {
     Outcome::SecretDeleted { revision: Revision(revision), existed }
 }
 
@@ -36,7 +36,15 @@ fn each_write_takes_a_new_version_and_emits_no_effect() {
     let operations =
         [put_secret("a", "1", None), delete_secret("a", None), delete_secret("a", None), put_secret("a", "2", None)];
     let applied = shard.entry(operations.map(Into::into).into());
-    assert_eq!(applied.outcomes, [put_at(2), deleted_at(3, true), deleted_at(3, false), put_at(4)]);
+    assert_eq!(
+        applied.outcomes,
+        [
+            secret_put_outcome(2),
+            secret_deleted_outcome(3, true),
+            secret_deleted_outcome(3, false),
+            secret_put_outcome(4)
+        ]
+    );
     assert_eq!(applied.effects, []);
     let description =
         SecretDescription { version: Revision(4), update_time: Timestamp(START), updated_by: "ann".parse().unwrap() };
@@ -44,28 +52,28 @@ fn each_write_takes_a_new_version_and_emits_no_effect() {
 }
 
 #[test]
-fn write_with_another_version_is_refused_with_the_present_version() {
+fn write_expecting_a_wrong_version_is_refused_and_reports_the_current_version() {
     let mut shard = Shard::with_room();
     let differs = |version| Outcome::Refused(Refusal::SecretDiffers { version: Revision(version) });
     for (operation, outcome) in [
         (put_secret("a", "1", Some(1)), differs(0)),
         (delete_secret("a", Some(1)), differs(0)),
-        (delete_secret("a", Some(0)), deleted_at(1, false)),
-        (put_secret("a", "1", Some(0)), put_at(2)),
+        (delete_secret("a", Some(0)), secret_deleted_outcome(1, false)),
+        (put_secret("a", "1", Some(0)), secret_put_outcome(2)),
         (put_secret("a", "2", Some(0)), differs(2)),
-        (put_secret("a", "2", Some(2)), put_at(3)),
+        (put_secret("a", "2", Some(2)), secret_put_outcome(3)),
         (delete_secret("a", Some(2)), differs(3)),
-        (delete_secret("a", Some(3)), deleted_at(4, true)),
+        (delete_secret("a", Some(3)), secret_deleted_outcome(4, true)),
     ] {
         assert_eq!(shard.run(operation.clone()), outcome, "{operation:?}");
     }
 }
 
 #[test]
-fn retry_with_other_encrypted_bytes_gets_the_first_outcome() {
+fn retried_put_of_a_secret_returns_the_first_outcome_even_if_the_ciphertext_differs() {
     let mut shard = Shard::with_room();
-    assert_eq!(shard.run(request("id", put_secret("a", "first nonce", Some(0)))), put_at(2));
-    assert_eq!(shard.run(request("id", put_secret("a", "second nonce", Some(0)))), put_at(2));
+    assert_eq!(shard.run(request("id", put_secret("a", "first nonce", Some(0)))), secret_put_outcome(2));
+    assert_eq!(shard.run(request("id", put_secret("a", "second nonce", Some(0)))), secret_put_outcome(2));
     assert_eq!(stored(&shard, "a").unwrap().1, EncryptedSecret("first nonce".into()));
     assert_eq!(shard.run(request("id", put_secret("b", "1", None))), Outcome::Refused(Refusal::RequestIdReused));
 }
@@ -83,7 +91,7 @@ fn deleted_secret_leaves_its_value_in_no_record() {
 }
 
 #[test]
-fn full_room_refuses_only_new_secrets_and_lists_them_without_reading_values() {
+fn room_at_its_secret_limit_refuses_only_new_secrets_and_listing_reads_no_values() {
     let mut shard = Shard::with_room();
     shard.entry((0..MAX_SECRETS).rev().map(|index| put_secret(&format!("{index:04}"), "1", None).into()).collect());
     assert_eq!(shard.run(put_secret("new", "1", None)), Outcome::Refused(Refusal::SecretLimit));

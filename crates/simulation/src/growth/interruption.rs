@@ -108,8 +108,9 @@ impl Interruptions {
     /// Returns the hosts that take part in a move: the group's leader, the metadata leader, the source and the target.
     fn involved_hosts(&self, table: &ClusterTable, running: &Move, leader: usize) -> Vec<usize> {
         let nodes = running.from.map(|replica| replica.node).into_iter().chain(running.to);
-        let ends =
-            nodes.filter_map(|node| self.machines.iter().position(|machine| machine.node_in(table) == Some(node)));
+        let ends = nodes.filter_map(|node| {
+            self.machines.iter().position(|machine| machine.node_uuid_in_table(table) == Some(node))
+        });
         ends.chain([leader]).chain(self.leader_of(GroupId::META).map(|(host, _)| host)).collect()
     }
 
@@ -117,7 +118,7 @@ impl Interruptions {
     fn leader_of(&self, group: GroupId) -> Option<(usize, GroupStatus)> {
         let hosts = self.machines.iter().enumerate();
         hosts
-            .filter_map(|(host, machine)| Some((host, machine.replica_of(group)?)))
+            .filter_map(|(host, machine)| Some((host, machine.replica_status(group)?)))
             .filter(|(_, status)| matches!(status.leadership, Leadership::Leader { .. }))
             .max_by_key(|(_, status)| status.term)
     }
@@ -129,7 +130,7 @@ mod tests {
     use crate::invariants::tests::{members, replica};
 
     #[test]
-    fn step_of_a_move_follows_from_the_status_of_the_leader() {
+    fn current_step_of_a_replica_move_is_derived_from_the_leaders_status() {
         let listed = [1, 2, 9].map(ReplicaId).into();
         let mut leader = GroupStatus { voters: members(&[1, 2, 3]), ..replica(1) };
         assert_eq!(Step::of(&leader, &listed), Step::Starting);

@@ -110,7 +110,7 @@ impl Operator {
     }
 
     async fn wait_until_registered(&self, host: usize) -> NodeUuid {
-        self.wait_until(host, "is registered", |table| self.machines[host].node_in(table)).await
+        self.wait_until(host, "is registered", |table| self.machines[host].node_uuid_in_table(table)).await
     }
 
     /// Waits until `look` returns a value for the newest cluster table. `condition` says what is awaited of `host`.

@@ -28,8 +28,11 @@ pub fn differences(machines: &[Arc<Machine>]) -> Vec<String> {
             found.push(format!("group {}: the table lists {} replicas", group.0, listed.replicas.len()));
         }
         for machine in machines.iter().filter(|machine| machine.is_in_service()) {
-            let difference =
-                listed.compare(machine.node_in(&table), machine.replica_of(group), &*machine.disk.engine());
+            let difference = listed.compare(
+                machine.node_uuid_in_table(&table),
+                machine.replica_status(group),
+                &*machine.disk.engine(),
+            );
             found.extend(difference.map(|what| format!("{}, group {}: {what}", machine.name, group.0)));
         }
     }

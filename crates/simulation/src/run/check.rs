@@ -21,7 +21,7 @@ const FEWEST_LEADER_CHANGES: u64 = 5;
 impl World {
     /// Checks the replicas and the workload's history. `healed` is the history's time at which the last fault ended.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
-        let mut found = if plan.grows() { self.compare_placement()? } else { Vec::new() };
+        let mut found = if plan.grows() { self.wait_for_listed_replica_placement()? } else { Vec::new() };
         found.extend(self.invariants.compare_logs(&self.machines)?);
         found.extend(self.compare_replica_states()?);
         found.extend(stalled(&history, healed));
@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Waits until the hosts hold exactly the replicas that the cluster table lists. Returns the remaining differences.
-    fn compare_placement(&mut self) -> Result<Vec<String>> {
+    fn wait_for_listed_replica_placement(&mut self) -> Result<Vec<String>> {
         self.until(PLACEMENT_TIMEOUT, |world| placement::differences(&world.machines).is_empty().then_some(()))?;
         let differences = placement::differences(&self.machines).into_iter();
         Ok(differences.map(|what| format!("{PLACEMENT_TIMEOUT:?} after the end: {what}")).collect())

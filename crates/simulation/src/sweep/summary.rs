@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn summary_adds_up_lease_expiry_runs_and_does_not_require_all_operations() {
+    fn lease_expiry_summary_sums_the_runs_and_passes_without_every_operation_kind() {
         let options = Options { expiries: Some(10), ..options() };
         let run = |leases, soonest_ms| Outcome {
             expired: Some(Expired { leases, counted: leases, soonest_ms, ..Expired::default() }),
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_sweep_of_40_seeds_fails_if_a_step_of_a_move_was_never_interrupted() {
+    fn growth_sweep_of_40_seeds_fails_if_no_crash_hit_some_step_of_a_replica_move() {
         let options = Options { grow: true, ..options() };
         let events = growth::required_events().filter(|event| *event != "crashes while voting");
         let growth_events = events.map(|event| (event.to_owned(), 1)).collect();

@@ -10,7 +10,7 @@ fn begin(folder: &Path) -> Wal {
 fn add(wal: &Wal, batch: &[u8]) {
     let mut tail = wal.lock_tail();
     wal.add(&mut tail, batch);
-    wal.unlock_tail_and_write_large_buffer(tail).unwrap();
+    wal.unlock_and_write_if_large(tail).unwrap();
 }
 
 /// Returns a small fake batch. There are only three lengths, because on a real host many batches also have equal

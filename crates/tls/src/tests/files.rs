@@ -48,7 +48,7 @@ fn chain_with_windows_line_ends_is_valid_for_its_dns_and_ip_names() {
 }
 
 #[test]
-fn change_is_loaded_once_it_is_stable_and_a_broken_pair_is_reported_once() {
+fn changed_files_load_once_stable_and_a_mismatched_cert_and_key_warn_only_once() {
     let ca = TestCa::new("ours");
     let NodeFiles { cert, key, .. } = ca.issue("host");
     let cert_and_key = Some((cert.clone(), key.clone()));

@@ -158,11 +158,11 @@ impl HistoryBuilder {
         revision: Option<u64>,
     ) -> HistoryBuilder {
         let asked = self.clock + 1_000;
-        self.delivery_on_stream_opened_at(asked, consumer, of, delivery, sent, revision)
+        self.add_stream_delivery(asked, consumer, of, delivery, sent, revision)
     }
 
     /// Appends one delivery to `consumer`, through a stream that the consumer opened at time `asked`.
-    pub fn delivery_on_stream_opened_at(
+    pub fn add_stream_delivery(
         mut self,
         asked: u64,
         consumer: u32,

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn run_without_use_of_state_is_not_enough_evidence() {
+    fn run_without_key_value_operations_lacks_the_evidence_to_pass() {
         let history = HistoryBuilder::begin().end();
         let missing = Demand::new(1).missing(&history, &Tally::of(&history));
         for what in ["put entry", "get entry", WATCHED_CHANGE, EXPIRED_ENTRY] {

@@ -284,7 +284,7 @@ mod tests {
         // so the lease cannot have begun before that send. The lease is therefore still running, and an immediate
         // redelivery is a violation.
         let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
-        let soon = again(late.delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
+        let soon = again(late.add_stream_delivery(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);
     }
 

@@ -222,8 +222,7 @@ mod tests {
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
         // If the stream was opened before the ack, repeating the acked delivery is valid: the server may have sent the
         // repetition before the ack arrived.
-        let on_its_way =
-            acked(handed(Some(2))).delivery_on_stream_opened_at(1, 7, value(1, 1), delivery(1, 1), 1, None);
+        let on_its_way = acked(handed(Some(2))).add_stream_delivery(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());
     }
 

@@ -20,6 +20,6 @@ pub mod writes;
 use std::fmt::Display;
 
 /// Formats an entry or a change for a violation message.
-fn or_nothing(found: Option<impl Display>) -> String {
+fn format_or_say_nothing(found: Option<impl Display>) -> String {
     found.map_or_else(|| "nothing".to_owned(), |found| found.to_string())
 }

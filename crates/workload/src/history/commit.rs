@@ -15,7 +15,7 @@ pub struct CommitHistory {
     pub listings: Vec<Listing>,
     pub watches: Vec<CommitWatch>,
     /// `None` until the room has been read back at the end of the run.
-    pub ending: Option<CommitEnding>,
+    pub ending: Option<FinalCommitRoomState>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,7 +136,7 @@ pub enum CommitEventKind {
 
 /// The final state of the room, read with all hosts up and no writers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CommitEnding {
+pub struct FinalCommitRoomState {
     /// The revision at which the queue's two counters were read.
     pub queue_revision: u64,
     pub items_sent: u64,

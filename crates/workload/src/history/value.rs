@@ -94,19 +94,19 @@ impl fmt::Display for Value {
 
 #[derive(Debug, thiserror::Error)]
 #[error("a value is written w<writer>-<serial>, not {0:?}")]
-pub struct NotAValue(String);
+pub struct ParseValueError(String);
 
 impl FromStr for Value {
-    type Err = NotAValue;
+    type Err = ParseValueError;
 
-    fn from_str(text: &str) -> Result<Value, NotAValue> {
+    fn from_str(text: &str) -> Result<Value, ParseValueError> {
         let parse = || -> Option<Result<Value, ParseIntError>> {
             let (writer, serial) = text.strip_prefix('w')?.split_once('-')?;
             Some(writer.parse().and_then(|writer| Ok(Value { writer, serial: serial.parse()? })))
         };
-        let value = parse().and_then(Result::ok).ok_or_else(|| NotAValue(text.to_owned()))?;
+        let value = parse().and_then(Result::ok).ok_or_else(|| ParseValueError(text.to_owned()))?;
         // Reject non-canonical forms such as `w01-1` and `w+1-1`, which would otherwise parse.
-        if value.to_string() == text { Ok(value) } else { Err(NotAValue(text.to_owned())) }
+        if value.to_string() == text { Ok(value) } else { Err(ParseValueError(text.to_owned())) }
     }
 }
 
@@ -117,9 +117,9 @@ impl From<Value> for String {
 }
 
 impl TryFrom<String> for Value {
-    type Error = NotAValue;
+    type Error = ParseValueError;
 
-    fn try_from(text: String) -> Result<Value, NotAValue> {
+    fn try_from(text: String) -> Result<Value, ParseValueError> {
         text.parse()
     }
 }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use super::actor::{ANSWER_WITHIN, Actor, pace};
 use super::state::wait_until_state_is_served;
 use super::{Workload, create, queues};
-use crate::history::{CommitEnding, WatchMethod};
+use crate::history::{FinalCommitRoomState, WatchMethod};
 use crate::patience::eventually;
 
 const ROOM: &str = "commits";
@@ -69,7 +69,7 @@ pub fn start_actors(workload: &mut Workload) {
 /// compares each read with the commits up to the read's own revision.
 pub async fn read_back(actor: &Actor) -> Result<()> {
     let snapshot = eventually("the entries that commits wrote", || watchers::read_all_entries(actor)).await?;
-    let ending = eventually("the events of commits", || read_ending(actor)).await?;
+    let ending = eventually("the events of commits", || read_final_queue_and_events(actor)).await?;
     actor.recorder.update_commits(|history| {
         history.listings.push(snapshot);
         history.ending = Some(ending);
@@ -77,12 +77,17 @@ pub async fn read_back(actor: &Actor) -> Result<()> {
     Ok(())
 }
 
-async fn read_ending(actor: &Actor) -> Result<CommitEnding> {
+async fn read_final_queue_and_events(actor: &Actor) -> Result<FinalCommitRoomState> {
     let request = GetQueueRequest { name: QUEUE_NAME.to_owned(), ..Default::default() };
     let read = timeout(ANSWER_WITHIN, actor.client.get_queue(request)).await??;
     let totals = read.queue.and_then(|queue| queue.totals).context("a queue without counters")?;
     let all_events = watchers::read_all_events(actor, read.revision).await?;
-    Ok(CommitEnding { queue_revision: read.revision, items_sent: totals.sent, items_acked: totals.acked, all_events })
+    Ok(FinalCommitRoomState {
+        queue_revision: read.revision,
+        items_sent: totals.sent,
+        items_acked: totals.acked,
+        all_events,
+    })
 }
 
 /// Raises the limit on the room's history of state changes, and then sends the workers' first items.
@@ -100,10 +105,10 @@ async fn prepare_room(mut actor: Actor) {
 /// Waits until the actor's timer allows its next action. Returns false if the run has stopped or has made
 /// [`MAX_COMMITS`] commits.
 async fn next_turn(actor: &mut Actor) -> bool {
-    actor.turn().await && may_commit(actor)
+    actor.turn().await && is_below_commit_limit(actor)
 }
 
-fn may_commit(actor: &Actor) -> bool {
+fn is_below_commit_limit(actor: &Actor) -> bool {
     actor.recorder.update_commits(|history| history.commits.len() < MAX_COMMITS)
 }
 

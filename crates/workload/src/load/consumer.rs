@@ -60,7 +60,7 @@ pub async fn consume(mut actor: Actor) {
 }
 
 /// Consumes from the queue whose items have options.
-pub async fn consume_options_queue(mut actor: Actor) {
+pub async fn consume_items_with_options(mut actor: Actor) {
     let mut actions = DeliveryActions::default();
     while let Some(attached) = actor.attach().await {
         while actor.turn().await {

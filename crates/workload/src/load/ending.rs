@@ -61,11 +61,13 @@ pub async fn read(
         let copies: Vec<_> = copies.iter_mut().filter(|copy| copy.room == room).collect();
         let ending = read_room(client, room, &name, transcripts, copies).await;
         let ending = ending.with_context(|| format!("read {name} back"))?;
-        let entry_changes = state::read_back(&final_actor(client, recorder, room, &name)).await;
+        let entry_changes = state::read_back(&actor_for_final_phase(client, recorder, room, &name)).await;
         let entry_changes = entry_changes.with_context(|| format!("read the state of {name} back"))?;
         endings.push(Ending { left_in_queues, dead_letters, entry_changes, ..ending });
     }
-    commits::read_back(&final_actor(client, recorder, 0, commits::ROOM_NAME)).await.context("read the commits back")?;
+    commits::read_back(&actor_for_final_phase(client, recorder, 0, commits::ROOM_NAME))
+        .await
+        .context("read the commits back")?;
     Ok((transcripts, endings))
 }
 
@@ -83,7 +85,7 @@ pub async fn drain(
     name: &str,
     queues: Range<u16>,
 ) -> Result<Vec<u64>> {
-    let actor = final_actor(client, recorder, room, name);
+    let actor = actor_for_final_phase(client, recorder, room, name);
     let mut left = Vec::new();
     for queue in queues {
         let until = Instant::now() + DRAIN_WITHIN;
@@ -99,7 +101,7 @@ pub async fn drain(
 
 /// Returns an actor that records the final calls of a run in the history. The actor does nothing periodically, because
 /// the workload has stopped.
-fn final_actor(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
+fn actor_for_final_phase(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
     let number = recorder.allocate_actor_number();
     Actor {
         number,

@@ -15,7 +15,7 @@ use conclave_types::YjsClient;
 
 use super::actor::Actor;
 use super::document_name;
-use super::reply::denies_earlier_revision;
+use super::reply::indicates_lost_revision;
 use crate::history::{DocumentCopy, LoggedMessage, Transcript, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
@@ -132,7 +132,7 @@ impl Transcript {
     /// Adds the error to `breaks` if its code shows that the server has lost a revision that it had already sent to
     /// this subscriber.
     fn record_error_if_server_lost_a_revision(&mut self, error: &ClientError) {
-        if denies_earlier_revision(error) {
+        if indicates_lost_revision(error) {
             self.breaks.push(format!("after {}: {error}", self.complete_to));
         }
     }

@@ -40,7 +40,7 @@ pub fn name(queue: u16) -> String {
 }
 
 /// Creates a room's `OPTIONS_QUEUE`, with a low `max_attempts` and a short backoff.
-pub async fn create_options_queue(client: &Client, room: &str) -> Result<()> {
+pub async fn create_queue_with_few_attempts(client: &Client, room: &str) -> Result<()> {
     let settings = QueueSettings {
         max_attempts: Some(RICH_ATTEMPTS),
         backoff: RICH_BACKOFF.try_into().ok(),

@@ -62,7 +62,7 @@ pub async fn run(mut actor: Actor, base: String) {
             7 => delete(&actor, room, name).await,
             8 => {
                 let request = ListRoomsRequest::default();
-                actor.rare_call(RareCall::ListRooms, actor.client.list_rooms(request)).await;
+                actor.run_and_record_rare_call(RareCall::ListRooms, actor.client.list_rooms(request)).await;
             }
             9 => documents(&actor, &base, serial).await,
             10 => people(&actor, &base).await,
@@ -122,26 +122,27 @@ async fn documents(actor: &Actor, base: &str, serial: u32) {
         return;
     }
     let awareness = SendAwarenessRequest { name: name(""), payload: "here".into() };
-    actor.rare_call(RareCall::SendAwareness, actor.client.send_awareness(awareness)).await;
+    actor.run_and_record_rare_call(RareCall::SendAwareness, actor.client.send_awareness(awareness)).await;
     let rename = RenameDocumentRequest { name: name(""), new_name: name("-renamed"), ..Default::default() };
-    actor.rare_call(RareCall::RenameDocument, actor.client.rename_document(rename)).await;
+    actor.run_and_record_rare_call(RareCall::RenameDocument, actor.client.rename_document(rename)).await;
     let delete = DeleteDocumentRequest { name: name("-renamed"), ..Default::default() };
-    actor.rare_call(RareCall::DeleteDocument, actor.client.delete_document(delete)).await;
+    actor.run_and_record_rare_call(RareCall::DeleteDocument, actor.client.delete_document(delete)).await;
 }
 
 /// Attaches a participant, lists the participants, sends an ephemeral message, and detaches.
 async fn people(actor: &Actor, base: &str) {
     let parent = format!("rooms/{base}");
     let attach = AttachParticipantRequest { parent: parent.clone(), replace: true, ..Default::default() };
-    let attached = actor.rare_call(RareCall::AttachParticipant, actor.client.attach_participant(attach)).await;
+    let attached =
+        actor.run_and_record_rare_call(RareCall::AttachParticipant, actor.client.attach_participant(attach)).await;
     let list = ListParticipantsRequest { parent: parent.clone(), ..Default::default() };
-    actor.rare_call(RareCall::ListParticipants, actor.client.list_participants(list)).await;
+    actor.run_and_record_rare_call(RareCall::ListParticipants, actor.client.list_participants(list)).await;
     let message = Some(NewMessage { r#type: "errand".into(), body: "passing by".into(), ..Default::default() });
     let say = SendEphemeralRequest { parent: parent.clone(), message, ..Default::default() };
-    actor.rare_call(RareCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
+    actor.run_and_record_rare_call(RareCall::SendEphemeral, actor.client.send_ephemeral(say)).await;
     if let Some(participant) = attached.and_then(|attached| attached.participant) {
         let detach = DetachParticipantRequest { name: participant.name, uid: participant.uid };
-        actor.rare_call(RareCall::DetachParticipant, actor.client.detach_participant(detach)).await;
+        actor.run_and_record_rare_call(RareCall::DetachParticipant, actor.client.detach_participant(detach)).await;
     }
 }
 
@@ -150,13 +151,15 @@ async fn people(actor: &Actor, base: &str) {
 async fn listen(actor: &Actor, base: &str) {
     let name = format!("rooms/{base}");
     let receive = ReceiveEphemeralRequest { parent: name.clone(), ..Default::default() };
-    let stream = actor.rare_call(RareCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
+    let stream =
+        actor.run_and_record_rare_call(RareCall::ReceiveEphemeral, actor.client.receive_ephemeral(receive)).await;
     hear(stream).await;
     let watch = WatchParticipantsRequest { parent: name.clone() };
-    let stream = actor.rare_call(RareCall::WatchParticipants, actor.client.watch_participants(watch)).await;
+    let stream =
+        actor.run_and_record_rare_call(RareCall::WatchParticipants, actor.client.watch_participants(watch)).await;
     hear(stream).await;
     let watch = WatchRoomRequest { name, ..Default::default() };
-    let stream = actor.rare_call(RareCall::WatchRoom, actor.client.watch_room(watch)).await;
+    let stream = actor.run_and_record_rare_call(RareCall::WatchRoom, actor.client.watch_room(watch)).await;
     hear(stream).await;
 }
 
@@ -175,7 +178,11 @@ async fn hear<R: conclave_client::StreamRequest>(stream: Option<EventStream<R>>)
 
 impl Actor {
     /// Runs and records an operation whose response content is not checked.
-    async fn rare_call<T>(&self, call: RareCall, asked: impl Future<Output = Result<T, ClientError>>) -> Option<T> {
+    async fn run_and_record_rare_call<T>(
+        &self,
+        call: RareCall,
+        asked: impl Future<Output = Result<T, ClientError>>,
+    ) -> Option<T> {
         self.told(call, asked, |_| RareOutcome::Done).await
     }
 

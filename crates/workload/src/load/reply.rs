@@ -25,7 +25,7 @@ impl<T> CallResult<T> {
 /// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. If an operation that
 /// took effect were recorded as rejected, the checker would wrongly report its data as a violation.
 pub fn classify_client_error(error: &ClientError) -> Outcome {
-    if let Some(entry_revision) = revision_in(error, ErrorReason::ConditionFailed) {
+    if let Some(entry_revision) = revision_from_error(error, ErrorReason::ConditionFailed) {
         return Outcome::ConditionFailed { entry_revision };
     }
     let named = error.reason.map_or_else(|| format!("{:?}", error.code), reason_name);
@@ -52,12 +52,12 @@ pub fn classify_client_error(error: &ClientError) -> Outcome {
 }
 
 /// Returns the revision that an error names, if the error has this reason.
-pub fn revision_in(error: &ClientError, reason: ErrorReason) -> Option<u64> {
+pub fn revision_from_error(error: &ClientError, reason: ErrorReason) -> Option<u64> {
     error.metadata.get("revision").filter(|_| error.reason == Some(reason))?.parse().ok()
 }
 
 /// True if the error of a resumed stream means that the server has lost a revision that it sent earlier.
-pub fn denies_earlier_revision(error: &ClientError) -> bool {
+pub fn indicates_lost_revision(error: &ClientError) -> bool {
     [Code::OutOfRange, Code::NotFound, Code::DataLoss].contains(&error.code)
 }
 
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_condition_and_unavailable_feature_have_no_effect() {
+    fn failed_condition_and_not_yet_available_errors_map_to_outcomes_without_effect() {
         let failed = outcome(ApiError::new(ErrorReason::ConditionFailed, "").with("revision", 7_u64));
         assert_eq!(failed, Outcome::ConditionFailed { entry_revision: 7 });
         let early = outcome(ApiError::new(ErrorReason::NotYetAvailable, ""));

@@ -48,7 +48,7 @@ const REPEAT_PERCENT: usize = 10;
 const NUMBERS_PER_ACTOR: i64 = 1_000_000;
 
 /// Writes and reads entries by unary calls. Writes have a request id.
-pub async fn use_by_calls(actor: Actor) {
+pub async fn use_state_by_unary_calls(actor: Actor) {
     let mut writer = Writer::start(actor).await;
     while writer.actor.turn().await {
         let is_repeated = writer.actor.dice.roll(100) < REPEAT_PERCENT;
@@ -57,7 +57,7 @@ pub async fn use_by_calls(actor: Actor) {
 }
 
 /// Writes and reads key-value entries through a session stream instead of unary calls.
-pub async fn use_in_session(actor: Actor) {
+pub async fn access_state_through_sessions(actor: Actor) {
     let mut writer = Writer::start(actor).await;
     while let Some(attached) = writer.actor.attach().await {
         while writer.actor.turn().await && writer.act(Route::Session(&attached)).await {}
@@ -71,7 +71,7 @@ pub async fn use_in_session(actor: Actor) {
 pub async fn renew_lock_at_expiry(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     if !actor.room.is_multiple_of(2) {
-        keep_few_changes(&mut actor).await;
+        lower_change_history_limit(&mut actor).await;
     }
     let ttl_ms = (actor.pace.period() * TTL_TURNS).as_millis() as u64;
     let earliest = Duration::from_millis(ttl_ms).saturating_sub(RACE_WINDOW);
@@ -145,7 +145,7 @@ pub async fn wait_until_state_is_served(actor: &mut Actor) {
     }
 }
 
-async fn keep_few_changes(actor: &mut Actor) {
+async fn lower_change_history_limit(actor: &mut Actor) {
     while actor.turn().await {
         let limits = Some(StateLimits { max_changes: FEW_CHANGES, ..Default::default() });
         let request = UpdateStateLimitsRequest { parent: actor.name.clone(), limits, ..Default::default() };

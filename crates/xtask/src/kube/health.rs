@@ -37,7 +37,7 @@ pub fn status(cluster: &Cluster, flags: &str) -> Result<Vec<Value>> {
 }
 
 /// Waits until the cluster has exactly `hosts` ready hosts, no replica is moving, and every shard has all its replicas.
-pub fn wait_until_whole(cluster: &Cluster, hosts: usize) -> Result<()> {
+pub fn wait_until_fully_replicated(cluster: &Cluster, hosts: usize) -> Result<()> {
     eventually(|| {
         let ready = "kubectl --namespace rooms get statefulset conclave-host --output jsonpath={.status.readyReplicas}";
         ensure!(cluster.output(ready)? == hosts.to_string(), "the StatefulSet does not have {hosts} ready pods");
@@ -59,16 +59,16 @@ pub fn wait_until_whole(cluster: &Cluster, hosts: usize) -> Result<()> {
     Ok(())
 }
 
-/// Creates the rooms that [`read_and_write`] uses.
+/// Creates the rooms that [`check_messages_and_post_another`] uses.
 pub fn create_rooms(cluster: &Cluster) -> Result<()> {
     cluster.run("kubectl --namespace rooms rollout status deployment/conclave-gateway")?;
     for_each_room(cluster, "conclave rooms create $room")?;
-    record_writes(cluster, 0)
+    store_write_count_annotation(cluster, 0)
 }
 
 /// Checks that every room still has the messages that earlier calls of this function posted, and then posts one more
 /// message to every room.
-pub fn read_and_write(cluster: &Cluster) -> Result<()> {
+pub fn check_messages_and_post_another(cluster: &Cluster) -> Result<()> {
     let recorded = cluster.output("kubectl get namespace rooms --output jsonpath={.metadata.annotations.writes}")?;
     let writes: u64 = recorded.parse().context("the step `install` has not run in this cluster")?;
     // Only failed calls are repeated. A message that is missing from an answer fails the check at once.
@@ -82,12 +82,12 @@ pub fn read_and_write(cluster: &Cluster) -> Result<()> {
     let post = format!("conclave room messaging post $room --text write-{writes}-to-$room-end");
     eventually(|| for_each_room(cluster, &post))?;
     println!("  checked: {} earlier messages are there, and {ROOMS} rooms accept writes", writes * ROOMS);
-    record_writes(cluster, writes + 1)
+    store_write_count_annotation(cluster, writes + 1)
 }
 
 /// Stores the number of messages written to each room as an annotation of the Kubernetes namespace. A later run with
 /// `--steps` reads the number from there.
-fn record_writes(cluster: &Cluster, writes: u64) -> Result<()> {
+fn store_write_count_annotation(cluster: &Cluster, writes: u64) -> Result<()> {
     cluster.output(&format!("kubectl annotate --overwrite namespace rooms writes={writes}")).map(drop)
 }
 

@@ -55,13 +55,13 @@ mod tests {
     }
 
     #[test]
-    fn marker_without_a_block_or_with_a_used_name_is_refused() {
+    fn marker_without_a_following_code_block_or_with_a_duplicate_name_is_refused() {
         assert!(Page::parse("<!-- kube: a -->\ntext").is_err());
         assert!(Page::parse(&"<!-- kube: a -->\n```sh\n```\n".repeat(2)).is_err());
     }
 
     #[test]
-    fn steps_run_exactly_the_blocks_that_the_page_marks() {
+    fn test_steps_run_exactly_the_command_blocks_marked_in_the_kubernetes_docs() {
         let page = Page::read(&crate::kube::workspace().unwrap()).unwrap();
         let calls = include_str!("steps.rs").split("run_block(\"").skip(1);
         let used: BTreeSet<&str> = calls.filter_map(|rest| rest.split('"').next()).collect();

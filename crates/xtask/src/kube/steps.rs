@@ -32,19 +32,19 @@ pub struct Step {
 pub static STEPS: [Step; 16] = [
     Step { name: "image", action: load_image, hosts: None },
     Step { name: "install", action: install, hosts: Some(3) },
-    Step { name: "test", action: |trial| trial.run_block("test"), hosts: Some(3) },
+    Step { name: "test", action: |trial| trial.run_documented_code_block("test"), hosts: Some(3) },
     Step { name: "upgrade-one-host", action: upgrade_one_host, hosts: Some(3) },
     Step { name: "rollback", action: roll_back, hosts: Some(3) },
     Step { name: "upgrade", action: upgrade, hosts: Some(3) },
     Step { name: "scale-up", action: scale_up, hosts: Some(5) },
     Step { name: "zones", action: spread_over_zones, hosts: Some(5) },
     Step { name: "scale-down", action: scale_down, hosts: Some(3) },
-    Step { name: "scale-rollback", action: roll_back_the_count, hosts: Some(3) },
+    Step { name: "scale-rollback", action: roll_back_host_count, hosts: Some(3) },
     Step { name: "kubectl-scale", action: scale_with_kubectl, hosts: Some(3) },
-    Step { name: "scale-refused", action: expect_refusals, hosts: Some(3) },
+    Step { name: "scale-refused", action: expect_unsafe_scaling_is_refused, hosts: Some(3) },
     Step { name: "lose-node", action: lose_node, hosts: Some(3) },
     Step { name: "lose-volume", action: lose_volume, hosts: Some(3) },
-    Step { name: "reinstall", action: |trial| trial.run_block("reinstall"), hosts: Some(4) },
+    Step { name: "reinstall", action: |trial| trial.run_documented_code_block("reinstall"), hosts: Some(4) },
     Step { name: "remove", action: remove, hosts: None },
 ];
 
@@ -60,8 +60,8 @@ impl Step {
     pub fn run(&self, trial: &Trial) -> Result<()> {
         (self.action)(trial)?;
         let Some(hosts) = self.hosts else { return Ok(()) };
-        health::wait_until_whole(trial.cluster, hosts)?;
-        health::read_and_write(trial.cluster)
+        health::wait_until_fully_replicated(trial.cluster, hosts)?;
+        health::check_messages_and_post_another(trial.cluster)
     }
 }
 
@@ -74,7 +74,7 @@ pub struct Trial<'a> {
 impl Trial<'_> {
     /// Runs the command block `name` from `docs/kubernetes.md`. The example names of the registry and of a node are
     /// replaced with real ones.
-    fn run_block(&self, name: &str) -> Result<()> {
+    fn run_documented_code_block(&self, name: &str) -> Result<()> {
         let commands = self.page.block(name)?.replace("registry.example/", "localhost/");
         let commands = commands.replace("worker-3", &self.last_node()?);
         for line in commands.lines() {
@@ -137,32 +137,32 @@ fn install(trial: &Trial) -> Result<()> {
         kubectl create namespace rooms
         kubectl label namespace rooms pod-security.kubernetes.io/enforce=restricted",
     )?;
-    trial.run_block("install")?;
+    trial.run_documented_code_block("install")?;
     health::create_rooms(trial.cluster)
 }
 
 fn upgrade_one_host(trial: &Trial) -> Result<()> {
-    trial.run_block("upgrade-one-host")?;
+    trial.run_documented_code_block("upgrade-one-host")?;
     trial.expect_tags([OLD_TAG, OLD_TAG, NEW_TAG], OLD_TAG)
 }
 
 fn roll_back(trial: &Trial) -> Result<()> {
-    trial.run_block("rollback")?;
+    trial.run_documented_code_block("rollback")?;
     trial.expect_tags([OLD_TAG; 3], OLD_TAG)
 }
 
 fn upgrade(trial: &Trial) -> Result<()> {
     upgrade_one_host(trial)?;
-    trial.run_block("finish-upgrade")?;
+    trial.run_documented_code_block("finish-upgrade")?;
     trial.expect_tags([NEW_TAG; 3], NEW_TAG)
 }
 
 fn scale_up(trial: &Trial) -> Result<()> {
-    trial.without_restarts(|| trial.run_block("add-hosts"))
+    trial.without_restarts(|| trial.run_documented_code_block("add-hosts"))
 }
 
 fn scale_down(trial: &Trial) -> Result<()> {
-    trial.without_restarts(|| trial.run_block("remove-hosts"))
+    trial.without_restarts(|| trial.run_documented_code_block("remove-hosts"))
 }
 
 /// Gives each host's pod the zone label of its node, as Kubernetes 1.35 does, and checks the replicas in each zone.
@@ -191,25 +191,25 @@ fn spread_over_zones(trial: &Trial) -> Result<()> {
         ensure!(replicas.values().eq(&[SHARDS; 3]), "each of three zones needs {SHARDS} replicas: {replicas:?}");
         Ok(())
     })?;
-    trial.run_block("zones")
+    trial.run_documented_code_block("zones")
 }
 
 /// Runs `helm rollback` twice: first to five hosts, where the re-added hosts reuse their old volumes, and then to three
 /// hosts again.
-fn roll_back_the_count(trial: &Trial) -> Result<()> {
+fn roll_back_host_count(trial: &Trial) -> Result<()> {
     trial.without_restarts(|| {
         trial.cluster.run("helm rollback conclave --namespace rooms")?;
-        health::wait_until_whole(trial.cluster, 5)?;
-        health::read_and_write(trial.cluster)?;
+        health::wait_until_fully_replicated(trial.cluster, 5)?;
+        health::check_messages_and_post_another(trial.cluster)?;
         trial.cluster.run("helm rollback conclave --namespace rooms")
     })
 }
 
 /// Adds a fourth host, stops it without a drain, brings it back, and then removes it with a drain.
 fn scale_with_kubectl(trial: &Trial) -> Result<()> {
-    trial.run_block("kubectl-add-host")?;
-    health::wait_until_whole(trial.cluster, 4)?;
-    health::read_and_write(trial.cluster)?;
+    trial.run_documented_code_block("kubectl-add-host")?;
+    health::wait_until_fully_replicated(trial.cluster, 4)?;
+    health::check_messages_and_post_another(trial.cluster)?;
 
     trial.cluster.run(&format!("{KUBECTL} scale statefulset conclave-host --replicas=3"))?;
     eventually(|| {
@@ -218,14 +218,14 @@ fn scale_with_kubectl(trial: &Trial) -> Result<()> {
         Ok(())
     })?;
     // The shards of the stopped host must serve with their two other replicas.
-    health::read_and_write(trial.cluster)?;
+    health::check_messages_and_post_another(trial.cluster)?;
     trial.cluster.run(&format!("{KUBECTL} scale statefulset conclave-host --replicas=4"))?;
-    health::wait_until_whole(trial.cluster, 4)?;
+    health::wait_until_fully_replicated(trial.cluster, 4)?;
 
-    trial.run_block("kubectl-remove-host")
+    trial.run_documented_code_block("kubectl-remove-host")
 }
 
-fn expect_refusals(trial: &Trial) -> Result<()> {
+fn expect_unsafe_scaling_is_refused(trial: &Trial) -> Result<()> {
     let expect_refusal = |command: &str, reason: &str| match trial.cluster.output(command) {
         Ok(_) => bail!("`{command}` was accepted"),
         Err(error) if format!("{error:#}").contains(reason) => Ok(()),
@@ -233,7 +233,7 @@ fn expect_refusals(trial: &Trial) -> Result<()> {
     };
     let too_few = format!("{UPGRADE} --set hosts.count=2 || {{ {KUBECTL} logs job/conclave-before-upgrade; false; }}");
     expect_refusal(&too_few, "too few hosts")?;
-    trial.run_block("refuse-kubectl-scale")?;
+    trial.run_documented_code_block("refuse-kubectl-scale")?;
     // Kubernetes takes a moment to enforce a new policy. Use a dry run, so that an attempt before then does not stop
     // any host.
     let scale = format!("{KUBECTL} scale statefulset conclave-host --replicas=2 --dry-run=server");
@@ -247,15 +247,15 @@ fn lose_node(trial: &Trial) -> Result<()> {
     trial.cluster.stop_node(&node)?;
     trial.cluster.run(&format!("kubectl wait node/{node} --for=condition=Ready=Unknown --timeout=5m"))?;
     // The two remaining hosts must serve all rooms.
-    health::read_and_write(trial.cluster)?;
-    trial.run_block("lose-node")?;
+    health::check_messages_and_post_another(trial.cluster)?;
+    trial.run_documented_code_block("lose-node")?;
     eventually(|| {
         ensure!(!trial.list(HOST_PODS, "{.spec.nodeName}")?.contains(&node), "a host is still on {node}");
         Ok(())
     })?;
-    health::wait_until_whole(trial.cluster, 3)?;
+    health::wait_until_fully_replicated(trial.cluster, 3)?;
     trial.cluster.start_nodes()?;
-    trial.run_block("node-returns")
+    trial.run_documented_code_block("node-returns")
 }
 
 fn lose_volume(trial: &Trial) -> Result<()> {
@@ -265,7 +265,7 @@ fn lose_volume(trial: &Trial) -> Result<()> {
         host.and_then(|host| host["store"].as_u64()).context("conclave-host-1 does not answer")
     };
     let before = store()?;
-    trial.run_block("lose-volume")?;
+    trial.run_documented_code_block("lose-volume")?;
     eventually(|| {
         ensure!(store()? > before, "conclave-host-1 has no new store");
         Ok(())
@@ -273,7 +273,7 @@ fn lose_volume(trial: &Trial) -> Result<()> {
 }
 
 fn remove(trial: &Trial) -> Result<()> {
-    trial.run_block("remove")?;
+    trial.run_documented_code_block("remove")?;
     eventually(|| {
         let objects = "all,pvc,secrets,configmaps,validatingadmissionpolicies";
         let left =

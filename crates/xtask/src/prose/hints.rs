@@ -31,10 +31,10 @@ const HOUSE_WORDS: [(&[&str], &str); 17] = [
 
 /// Returns two lines of statistics: one on doc comments that open with a question word, and one on project jargon.
 pub fn hints(sources: &[Source]) -> [String; 2] {
-    [question_word_summary_line(sources), jargon_summary_line(sources)]
+    [describe_question_word_share(sources), jargon_summary_line(sources)]
 }
 
-fn question_word_summary_line(sources: &[Source]) -> String {
+fn describe_question_word_share(sources: &[Source]) -> String {
     let comments: Vec<_> = sources.iter().flat_map(Source::passages).filter(|found| found.is_doc_comment).collect();
     let first_words = comments.iter().filter_map(|comment| comment.text.split([' ', ',', ':']).next());
     let questions = first_words.filter(|word| QUESTION_WORDS.contains(word)).count();

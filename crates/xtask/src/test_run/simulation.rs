@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     /// Returns the scheduling policy of a process that the calling thread starts.
-    fn policy_of_a_child() -> String {
+    fn scheduling_policy_of_child_process() -> String {
         let output = Command::new("sh").args(["-c", "chrt --pid $$"]).output().unwrap();
         String::from_utf8(output.stdout)
             .unwrap()
@@ -83,10 +83,10 @@ mod tests {
     }
 
     #[test]
-    fn only_the_processes_of_the_calling_thread_get_the_idle_policy() {
-        let before = policy_of_a_child();
-        let lowered = || use_only_idle_cpu_time().map(|()| policy_of_a_child()).unwrap();
+    fn idle_scheduling_policy_applies_only_to_processes_started_by_the_calling_thread() {
+        let before = scheduling_policy_of_child_process();
+        let lowered = || use_only_idle_cpu_time().map(|()| scheduling_policy_of_child_process()).unwrap();
         assert_eq!(std::thread::scope(|scope| scope.spawn(lowered).join().unwrap()), "SCHED_IDLE");
-        assert_eq!(policy_of_a_child(), before);
+        assert_eq!(scheduling_policy_of_child_process(), before);
     }
 }

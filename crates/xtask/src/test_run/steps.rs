@@ -44,7 +44,7 @@ impl Steps {
             if let Some(result) = read(line) {
                 tally += result;
             }
-            skipped += u64::from(Tally::is_skipped_line(line));
+            skipped += u64::from(Tally::reports_skipped_test(line));
         })?;
         tally.skip(skipped);
         // A crash or timeout prints no result line, but must still count as a failure.

@@ -203,7 +203,7 @@ impl Editor {
 
     fn send_sync_status(&self, durable: bool, messages: u64, out: &mut Outputs) {
         for _ in 0..messages {
-            out.to_editor.extend(self.options.dialect.sync_status(durable));
+            out.to_editor.extend(self.options.dialect.encode_sync_status(durable));
         }
     }
 }

@@ -136,7 +136,7 @@ fn updates_sent_before_sync_step_2_are_not_pushed_separately() {
     let pushes = harness.pushes();
     assert_eq!((pushes.len(), harness.told()), (1, Vec::new()), "nothing is said before it is durable");
     harness.answer(pushes[0], pushed());
-    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 3]);
+    assert_eq!(harness.told(), vec![hocuspocus().encode_sync_status(true).unwrap(); 3]);
     harness.hear(Message::Update(&FIRST));
     assert_eq!(harness.pushes().len(), 1, "now each is pushed");
 }
@@ -153,7 +153,11 @@ fn update_with_missing_dependencies_triggers_a_new_sync() {
     harness.hear(Message::SyncStep2(&FIRST));
     let again = harness.pushes();
     harness.answer(again[0], pushed());
-    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "as often as Hocuspocus counted");
+    assert_eq!(
+        harness.told(),
+        vec![hocuspocus().encode_sync_status(true).unwrap(); 2],
+        "as often as Hocuspocus counted"
+    );
 }
 
 #[test]
@@ -176,7 +180,7 @@ fn updates_that_arrive_together_are_merged_in_both_directions() {
     let [(sequence, Request::PushUpdate(push))] = &frames[..] else { panic!("{frames:?}") };
     assert_eq!(push.update[..], BOTH);
     harness.answer(*sequence, pushed());
-    assert_eq!(harness.told(), vec![hocuspocus().sync_status(true).unwrap(); 2], "each is answered for");
+    assert_eq!(harness.told(), vec![hocuspocus().encode_sync_status(true).unwrap(); 2], "each is answered for");
     harness.event(update(&FIRST, 0, false)).event(update(&SECOND, 0, false));
     assert_eq!(harness.told(), [hocuspocus().update(&BOTH)]);
 }
@@ -206,8 +210,8 @@ fn read_only_editor_is_notified_and_its_updates_are_rejected() {
     harness.hear(Message::SyncStep1(&[0])).event(update(&[0, 1, 1, 1, 0, 2], 0, false)).live();
     harness.told();
     harness.hear(Message::SyncStep2(&[0, 1, 1, 1, 0, 1]));
-    assert_eq!(harness.told(), [hocuspocus().sync_status(true).unwrap()], "deletions that are known already");
-    let refused = hocuspocus().sync_status(false).unwrap();
+    assert_eq!(harness.told(), [hocuspocus().encode_sync_status(true).unwrap()], "deletions that are known already");
+    let refused = hocuspocus().encode_sync_status(false).unwrap();
     let reason = not_saved_message(&hocuspocus(), "the token allows to read the document, not to edit it");
     harness.hear(Message::Update(&FIRST));
     assert_eq!(harness.told(), [reason, refused.clone()], "the token is good");
@@ -261,7 +265,7 @@ fn update_does_not_recreate_a_renamed_document_at_its_old_path() {
 }
 
 #[test]
-fn awareness_states_that_wait_for_the_rooms_reply_are_replaced_by_the_newest() {
+fn only_the_newest_awareness_state_is_sent_once_the_room_answers_the_previous_one() {
     let mut harness = opened(Dialect::YWebsocket, false);
     harness.synced();
     let shown = |clock| awareness::encode([(7, clock, "{}")].into_iter());
@@ -357,6 +361,6 @@ fn large_sync_step_2_is_pushed_in_parts_within_the_flow_control_window() {
         assert!(last > 0);
     }
     assert!(sent > 5, "{sent} parts");
-    assert_eq!(harness.told(), [hocuspocus().sync_status(true).unwrap()]);
+    assert_eq!(harness.told(), [hocuspocus().encode_sync_status(true).unwrap()]);
     assert!(harness.editor.is_ready());
 }

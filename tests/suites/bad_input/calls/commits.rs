@@ -51,7 +51,8 @@ pub fn table() -> Vec<Call> {
 }
 
 pub fn mistakes() -> Vec<CommitMistake> {
-    [limits(), conditions(), names(), other_rooms(), forbidden_fields(), contents()].concat()
+    [limits(), conditions(), names(), commits_naming_another_room(), commits_with_forbidden_fields(), contents()]
+        .concat()
 }
 
 fn limits() -> Vec<CommitMistake> {
@@ -108,17 +109,22 @@ fn names() -> Vec<CommitMistake> {
         bad_condition("a condition on a prefix with a newline", prefix, "unchanged.prefix", bad_name),
         bad_condition("a condition on a delivery without a queue", delivery("", 1), "delivery.parent", bad_name),
         bad_condition("a condition on a queue as a document", document(JOBS), "document.name", bad_name),
-        bad_write("a put without a name", put_named(""), "put_entry.name", bad_name),
-        bad_write("a put to a key with a newline", put_named("state/a\nb"), "put_entry.name", bad_name),
-        bad_write("a put to a document", put_named(NOTES), "put_entry.name", bad_name),
-        bad_write("a put in a room with a bad name", put_named("rooms/Here/state/key"), "put_entry.name", bad_name),
+        bad_write("a put without a name", put_entry_write(""), "put_entry.name", bad_name),
+        bad_write("a put to a key with a newline", put_entry_write("state/a\nb"), "put_entry.name", bad_name),
+        bad_write("a put to a document", put_entry_write(NOTES), "put_entry.name", bad_name),
+        bad_write(
+            "a put in a room with a bad name",
+            put_entry_write("rooms/Here/state/key"),
+            "put_entry.name",
+            bad_name,
+        ),
         bad_write("a send to a bad name", Write::SendItems(send("queues/\n", 1)), "send_items.parent", bad_name),
         bad_write("a post to a queue", to_queue, "post_message.parent", bad_name),
         bad_write("an update of an empty path", update, "push_update.name", bad_name),
     ]
 }
 
-fn other_rooms() -> Vec<CommitMistake> {
+fn commits_naming_another_room() -> Vec<CommitMistake> {
     let other = |_: &str| request_names_other_room_error();
     let [key, jobs, notes] = ["state/key", JOBS, NOTES].map(|name| format!("{OTHER_ROOM}/{name}"));
     let posted = Write::PostMessage(post(OTHER_ROOM, message("bad")));
@@ -127,14 +133,14 @@ fn other_rooms() -> Vec<CommitMistake> {
         bad_condition("a condition on an entry of another room", entry(&key), "entry.name", other),
         bad_condition("a condition on a delivery of another room", delivery(&jobs, 1), "delivery.parent", other),
         bad_condition("a condition on a document of another room", document(&notes), "document.name", other),
-        bad_write("a put in another room", put_named(&key), "put_entry.name", other),
+        bad_write("a put in another room", put_entry_write(&key), "put_entry.name", other),
         bad_write("a send to another room", Write::SendItems(send(&jobs, 1)), "send_items.parent", other),
         bad_write("a post to another room", posted, "post_message.parent", other),
         bad_write("an update in another room", update, "push_update.name", other),
     ]
 }
 
-fn forbidden_fields() -> Vec<CommitMistake> {
+fn commits_with_forbidden_fields() -> Vec<CommitMistake> {
     let (room, id) = (COMMIT_ROOM, || "id".to_owned());
     let with_id = [
         (Write::PutEntry(PutEntryRequest { request_id: id(), ..put(room, "key", "") }), "put_entry"),
@@ -216,10 +222,10 @@ fn valid_condition() -> Condition {
 
 /// Returns a write that would change the room if the commit were applied.
 pub fn valid_write() -> Write {
-    put_named("state/first")
+    put_entry_write("state/first")
 }
 
-pub fn put_named(name: &str) -> Write {
+pub fn put_entry_write(name: &str) -> Write {
     Write::PutEntry(PutEntryRequest { name: name.into(), value: "text".into(), ..Default::default() })
 }
 

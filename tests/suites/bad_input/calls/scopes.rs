@@ -207,7 +207,11 @@ pub fn strangers(place: &Fixture) -> Vec<Call> {
         call("detach with a token of another room", DETACH, detach, this_room()),
         call("list who is in another room", LIST_PARTICIPANTS, participants::list(ROOM), this_room()),
         call("watch who is in another room", WATCH_PARTICIPANTS, participants::watch(ROOM), this_room()),
-        state::as_call(state::mistake("put with a token of another room", state::put(ROOM, "key", ""), this_room())),
+        state::call_from_mistake(state::mistake(
+            "put with a token of another room",
+            state::put(ROOM, "key", ""),
+            this_room(),
+        )),
         call("commit with a token of another room", COMMIT, commit(ROOM, [], []), this_room()),
         call("watch entries with a token of another room", WATCH_ENTRIES, state::watch(ROOM, "", ""), this_room()),
     ]

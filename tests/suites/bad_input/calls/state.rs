@@ -39,14 +39,14 @@ pub fn table() -> Vec<Call> {
         mistake("list the entries of an unknown room", list("rooms/nowhere", ""), no_room()),
         mistake("a put with a request id of 65 bytes", long_id, too_large("request_id", 64, 65)),
     ];
-    let mut all: Vec<Call> = mistakes().into_iter().chain(only_as_calls).map(as_call).collect();
+    let mut all: Vec<Call> = mistakes().into_iter().chain(only_as_calls).map(call_from_mistake).collect();
     all.extend(watch_mistakes().into_iter().map(|(name, watch, expected)| call(name, WATCH_ENTRIES, watch, expected)));
     all.push(call("watch the entries of an unknown room", WATCH_ENTRIES, watch("rooms/nowhere", "", ""), no_room()));
     all
 }
 
 pub fn mistakes() -> Vec<Mistake> {
-    [keys(), contents(), times_to_live(), conditions(), reads(), limits()].concat()
+    [keys(), contents(), invalid_ttl_cases(), conditions(), reads(), limits()].concat()
 }
 
 pub fn watch_mistakes() -> Vec<WatchMistake> {
@@ -121,7 +121,7 @@ fn contents() -> Vec<Mistake> {
     ]
 }
 
-fn times_to_live() -> Vec<Mistake> {
+fn invalid_ttl_cases() -> Vec<Mistake> {
     let rows = [
         ("a time to live of zero", 0, 0),
         ("a negative time to live", -1, 0),
@@ -235,7 +235,7 @@ pub fn mistake(name: &'static str, request: impl Framed, expected: Expected) -> 
     (name, request.into_body(), expected)
 }
 
-pub fn as_call((name, body, expected): Mistake) -> Call {
+pub fn call_from_mistake((name, body, expected): Mistake) -> Call {
     let (method, request) = unary(body);
     bytes(name, method, vec![request], expected)
 }

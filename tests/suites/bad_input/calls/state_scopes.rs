@@ -6,8 +6,8 @@ use conclave_proto::v1::{DescribeStateRequest, GetEntryRequest, PutEntryRequest,
 use super::queues::Mistake;
 use super::scopes::{everything, without};
 use super::state::{
-    WATCH_ENTRIES, WatchMistake, add, as_call, delete, get, history, list, mistake, put, unchanged, update_limits,
-    watch,
+    WATCH_ENTRIES, WatchMistake, add, call_from_mistake, delete, get, history, list, mistake, put, unchanged,
+    update_limits, watch,
 };
 use super::{As, Call, call};
 use crate::expected::{Expected, needs};
@@ -18,7 +18,7 @@ pub fn table(place: &Fixture) -> Vec<Call> {
         let token = place.token("guest", AccessibleRooms::All, rights).expect("a token is made");
         As::Authorization(format!("Bearer {token}"))
     };
-    let calls = denied_requests().into_iter().map(|(rights, mistake)| as_call(mistake).by(bearer(rights)));
+    let calls = denied_requests().into_iter().map(|(rights, mistake)| call_from_mistake(mistake).by(bearer(rights)));
     let watches = denied_watches()
         .into_iter()
         .map(|(rights, (name, watch, expected))| call(name, WATCH_ENTRIES, watch, expected).by(bearer(rights)));
@@ -29,27 +29,39 @@ pub fn table(place: &Fixture) -> Vec<Call> {
 pub fn denied_requests() -> Vec<(Rights, Mistake)> {
     let describe = DescribeStateRequest { parent: ROOM.into(), ..Default::default() };
     let without_scope = [
-        mistake("put without the scope", put(ROOM, "key", ""), needs_write()),
-        mistake("add without the scope", add(ROOM, "key", 1), needs_write()),
-        mistake("delete an entry without the scope", delete(ROOM, "key"), needs_write()),
-        mistake("get an entry without the scope", get(ROOM, "key"), needs_read("name")),
-        mistake("list entries without the scope", list(ROOM, ""), needs_read("prefix")),
-        mistake("list changes without the scope", history(ROOM, "", ""), needs_read("prefix")),
+        mistake("put without the scope", put(ROOM, "key", ""), missing_write_scope_error()),
+        mistake("add without the scope", add(ROOM, "key", 1), missing_write_scope_error()),
+        mistake("delete an entry without the scope", delete(ROOM, "key"), missing_write_scope_error()),
+        mistake("get an entry without the scope", get(ROOM, "key"), missing_read_scope_error("name")),
+        mistake("list entries without the scope", list(ROOM, ""), missing_read_scope_error("prefix")),
+        mistake("list changes without the scope", history(ROOM, "", ""), missing_read_scope_error("prefix")),
         mistake("request progress without the scope", RequestProgressRequest { parent: ROOM.into() }, needs("state")),
         mistake("describe the state without the scope", describe, needs("state")),
     ];
     let for_update = GetEntryRequest { for_update: true, ..get(ROOM, "config/size") };
     let conditional = PutEntryRequest { condition: Some(unchanged("secrets/", 1)), ..put(ROOM, "locks/a", "") };
     let outside_scope = [
-        mistake("put a read-only key", put(ROOM, "config/size", ""), needs_write()),
-        mistake("get a read-only key for update", for_update, needs_write()),
-        mistake("put a key outside the scope", put(ROOM, "secrets/a", ""), needs_write()),
-        mistake("get a key outside the scope", get(ROOM, "secrets/a"), needs_read("name")),
-        mistake("list a prefix outside the scope", list(ROOM, "secrets/"), needs_read("prefix")),
-        mistake("list a prefix wider than the scope", list(ROOM, "config"), needs_read("prefix")),
-        mistake("the history of a prefix outside the scope", history(ROOM, "secrets/", ""), needs_read("prefix")),
-        mistake("the history of a key outside the scope", history(ROOM, "", "secrets/a"), needs_read("key")),
-        mistake("a condition on a prefix outside the scope", conditional, needs_read("condition.unchanged.prefix")),
+        mistake("put a read-only key", put(ROOM, "config/size", ""), missing_write_scope_error()),
+        mistake("get a read-only key for update", for_update, missing_write_scope_error()),
+        mistake("put a key outside the scope", put(ROOM, "secrets/a", ""), missing_write_scope_error()),
+        mistake("get a key outside the scope", get(ROOM, "secrets/a"), missing_read_scope_error("name")),
+        mistake("list a prefix outside the scope", list(ROOM, "secrets/"), missing_read_scope_error("prefix")),
+        mistake("list a prefix wider than the scope", list(ROOM, "config"), missing_read_scope_error("prefix")),
+        mistake(
+            "the history of a prefix outside the scope",
+            history(ROOM, "secrets/", ""),
+            missing_read_scope_error("prefix"),
+        ),
+        mistake(
+            "the history of a key outside the scope",
+            history(ROOM, "", "secrets/a"),
+            missing_read_scope_error("key"),
+        ),
+        mistake(
+            "a condition on a prefix outside the scope",
+            conditional,
+            missing_read_scope_error("condition.unchanged.prefix"),
+        ),
     ];
     let update = update_limits(ROOM, StateLimits::default());
     let mut all = Vec::from(without_scope.map(|mistake| (without("state"), mistake)));
@@ -64,12 +76,15 @@ pub fn denied_requests() -> Vec<(Rights, Mistake)> {
 /// Returns watch requests, each paired with permissions under which the request must be denied.
 pub fn denied_watches() -> Vec<(Rights, WatchMistake)> {
     let outside_scope = [
-        ("watch a prefix outside the scope", watch(ROOM, "secrets/", ""), needs_read("prefix")),
-        ("watch all keys with a scope for some", watch(ROOM, "", ""), needs_read("prefix")),
-        ("watch a key outside the scope", watch(ROOM, "", "secrets/a"), needs_read("key")),
+        ("watch a prefix outside the scope", watch(ROOM, "secrets/", ""), missing_read_scope_error("prefix")),
+        ("watch all keys with a scope for some", watch(ROOM, "", ""), missing_read_scope_error("prefix")),
+        ("watch a key outside the scope", watch(ROOM, "", "secrets/a"), missing_read_scope_error("key")),
     ];
     let mut all = Vec::from(outside_scope.map(|mistake| (rights_for_two_prefixes(), mistake)));
-    all.push((without("state"), ("watch entries without the scope", watch(ROOM, "", ""), needs_read("prefix"))));
+    all.push((
+        without("state"),
+        ("watch entries without the scope", watch(ROOM, "", ""), missing_read_scope_error("prefix")),
+    ));
     all
 }
 
@@ -79,10 +94,10 @@ fn rights_for_two_prefixes() -> Rights {
     Rights { state: PathRights::Paths(vec![granted("config/*", true), granted("locks/*", false)]), ..everything() }
 }
 
-fn needs_read(field: &str) -> Expected {
+fn missing_read_scope_error(field: &str) -> Expected {
     needs("state").with("field", field)
 }
 
-fn needs_write() -> Expected {
+fn missing_write_scope_error() -> Expected {
     needs("state, not read-only").with("field", "name")
 }

@@ -17,7 +17,8 @@ pub fn requests(place: &Fixture) -> Vec<Case> {
         mistake("put in another room", put(OTHER_ROOM, "key", ""), request_names_other_room_error()),
         mistake("list the entries of another room", list(OTHER_ROOM, ""), request_names_other_room_error()),
     ];
-    let mut all: Vec<Case> = mistakes().into_iter().chain(only_as_frames).map(|row| as_frame(place, row)).collect();
+    let mut all: Vec<Case> =
+        mistakes().into_iter().chain(only_as_frames).map(|row| mistake_as_frame_case(place, row)).collect();
     let unnumbered = frame(0, put(ROOM, "key", "").into_body());
     all.push(ends(place, "put without a sequence", vec![unnumbered], invalid("sequence")));
     all
@@ -37,12 +38,13 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
 /// Returns frames and subscriptions that the session's token does not allow.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let guest = |rights| place.with("guest", rights).expect("a token is made");
-    let requests = denied_requests().into_iter().map(|(rights, row)| as_frame(place, row).by(guest(rights)));
+    let requests =
+        denied_requests().into_iter().map(|(rights, row)| mistake_as_frame_case(place, row).by(guest(rights)));
     let watches = denied_watches().into_iter().map(|(rights, row)| as_subscription(place, row).by(guest(rights)));
     requests.chain(watches).collect()
 }
 
-fn as_frame(place: &Fixture, (name, body, expected): Mistake) -> Case {
+fn mistake_as_frame_case(place: &Fixture, (name, body, expected): Mistake) -> Case {
     answers(place, name, frame(1, body), expected)
 }
 

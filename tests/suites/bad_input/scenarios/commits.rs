@@ -8,7 +8,7 @@ use prost::Message;
 
 use super::Scenario;
 use super::state::{check_refused, session_in_new_room};
-use crate::calls::commits::{COMMIT, COMMIT_ROOM, JOBS, commit, mistakes, put_named, valid_write};
+use crate::calls::commits::{COMMIT, COMMIT_ROOM, JOBS, commit, mistakes, put_entry_write, valid_write};
 use crate::calls::{receive, send};
 use crate::expected::{invalid, request_names_other_room_error};
 use crate::place::{Fixture, OTHER_ROOM, make_room};
@@ -74,7 +74,7 @@ async fn request_id_reused_with_other_content_is_refused(place: &Fixture) -> Res
     let room = "rooms/reused-commit-id";
     make_room(&place.client, room).await?;
     let putting =
-        |name| CommitRequest { request_id: "once".into(), ..commit(room, [], [valid_write(), put_named(name)]) };
+        |name| CommitRequest { request_id: "once".into(), ..commit(room, [], [valid_write(), put_entry_write(name)]) };
     let first = place.client.commit(putting("state/a")).await?;
     let error = place.client.commit(putting("state/b")).await.err().context("the second commit succeeded")?;
     invalid("request_id").check(&error)?;

@@ -26,7 +26,7 @@ pub fn all(place: &Fixture) -> Vec<(&'static str, Scenario<'_>)> {
         ("a sum beyond 64 bits", Box::pin(add_that_would_overflow_is_refused(place))),
         ("a revision that is no longer kept", Box::pin(old_revision_is_refused_except_for_a_watch(place))),
         ("more entries than a room may hold", Box::pin(put_beyond_the_entry_limit_is_refused(place))),
-        ("unusual but valid keys", Box::pin(unusual_keys_are_kept_unchanged_and_apart(place))),
+        ("unusual but valid keys", Box::pin(unusual_keys_stay_unchanged_and_distinct(place))),
         ("values and times to live at their limits", Box::pin(values_and_ttl_at_their_limits_are_accepted(place))),
     ]
 }
@@ -131,7 +131,7 @@ async fn put_beyond_the_entry_limit_is_refused(place: &Fixture) -> Result<()> {
     Ok(())
 }
 
-async fn unusual_keys_are_kept_unchanged_and_apart(place: &Fixture) -> Result<()> {
+async fn unusual_keys_stay_unchanged_and_distinct(place: &Fixture) -> Result<()> {
     let room = "rooms/unusual-keys";
     let session = session_in_new_room(place, room).await?;
     let (longest, longest_beyond_ascii) = ("k".repeat(MAX_KEY_BYTES), "ä".repeat(MAX_KEY_BYTES / 2));

@@ -6,7 +6,7 @@ use conclave_proto::v1::{ListEntriesRequest, ListQueuesRequest, Queue};
 use conclave_types::limits::MAX_PAGE_SIZE;
 use conclave_workload::patience::eventually;
 
-use super::{STAGES, queue_of, result_key};
+use super::{STAGES, input_queue_of_stage, result_key};
 use crate::ROOM;
 
 /// Lists the queues of the room, including dead-letter queues.
@@ -23,7 +23,7 @@ pub async fn require_empty_queues(client: &Client, items: u64) -> Result<u64> {
         ensure!(queue.size == 0, "a queue still holds items: {queue:?}");
     }
     let mut repeated = 0;
-    for name in (1..=STAGES).map(queue_of) {
+    for name in (1..=STAGES).map(input_queue_of_stage) {
         let totals = queues.iter().find(|queue| queue.name == name).and_then(|queue| queue.totals);
         let totals = totals.with_context(|| format!("{name} is missing"))?;
         ensure!((totals.sent, totals.acked, totals.dead) == (items, items, 0), "{name} of {items} items: {totals:?}");

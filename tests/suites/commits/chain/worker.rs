@@ -18,7 +18,7 @@ use conclave_workload::patience::{POLL, eventually};
 use serde::{Deserialize, Serialize};
 use tonic::Code;
 
-use super::{STAGES, TEST, queue_of, result_key};
+use super::{STAGES, TEST, input_queue_of_stage, result_key};
 use crate::{ROOM, commit_of};
 
 /// Environment variable that turns the test executable into a worker. Its value is an [`Assignment`] in JSON.
@@ -138,7 +138,7 @@ impl Workers {
 pub async fn run(assignment: Assignment) -> Result<()> {
     let connection = eventually("a connection", || Connection::open(&assignment)).await?;
     let receive = ReceiveItemsRequest {
-        parent: queue_of(assignment.stage),
+        parent: input_queue_of_stage(assignment.stage),
         max_items: assignment.batch_items,
         wait: Some(RECEIVE_WAIT.try_into()?),
         lease: Some(LEASE.try_into()?),
@@ -152,7 +152,7 @@ pub async fn run(assignment: Assignment) -> Result<()> {
         }
         // The cluster sees a retry after a lost connection as a new request. The commit is still not applied twice,
         // because it fails if its deliveries were already acknowledged.
-        match connection.request_with_retries(&commit_for(assignment.stage, &deliveries)?, &assignment).await {
+        match connection.request_with_retries(&build_stage_commit(assignment.stage, &deliveries)?, &assignment).await {
             Ok(_) => {}
             Err(error) if error.reason == Some(ErrorReason::ConditionFailed) => eprintln!("{REFUSED}: {error}"),
             Err(error) => return Err(error.into()),
@@ -163,7 +163,7 @@ pub async fn run(assignment: Assignment) -> Result<()> {
 
 /// Builds the commit that adds 1 to the result of each item, sends the items to the next stage, and acknowledges them.
 /// The acknowledgement is the last write, so that its refusal has to undo all other writes.
-fn commit_for(stage: usize, deliveries: &[Delivery]) -> Result<CommitRequest> {
+fn build_stage_commit(stage: usize, deliveries: &[Delivery]) -> Result<CommitRequest> {
     let mut writes = Vec::new();
     for delivery in deliveries {
         let name = format!("state/{}", result_key(stage, str::from_utf8(&delivery.body)?));
@@ -171,10 +171,11 @@ fn commit_for(stage: usize, deliveries: &[Delivery]) -> Result<CommitRequest> {
     }
     if stage < STAGES {
         let items = deliveries.iter().map(|delivery| NewItem { body: delivery.body.clone(), ..Default::default() });
-        let (parent, items) = (queue_of(stage + 1), items.collect());
+        let (parent, items) = (input_queue_of_stage(stage + 1), items.collect());
         writes.push(Kind::SendItems(SendItemsRequest { parent, items, ..Default::default() }));
     }
-    let (parent, deliveries) = (queue_of(stage), deliveries.iter().filter_map(|delivery| delivery.id).collect());
+    let (parent, deliveries) =
+        (input_queue_of_stage(stage), deliveries.iter().filter_map(|delivery| delivery.id).collect());
     writes.push(Kind::AckDeliveries(AckDeliveriesRequest { parent, deliveries, ..Default::default() }));
     Ok(commit_of(writes))
 }

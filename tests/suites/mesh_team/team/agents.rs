@@ -110,7 +110,7 @@ impl Agents {
     }
 
     /// Makes the next agent that is about to finish a task stop itself with SIGSTOP first.
-    pub fn suspend_next_holder(&self) -> Result<()> {
+    pub fn suspend_next_task_holder(&self) -> Result<()> {
         Ok(std::fs::write(&self.suspend_file, "")?)
     }
 
@@ -166,7 +166,7 @@ impl Agents {
     }
 
     /// Formats the end of the merged journal, for the message of a failed test.
-    pub fn last_entries(&self) -> String {
+    pub fn format_last_journal_entries(&self) -> String {
         let entries = &self.journal[self.journal.len().saturating_sub(SHOWN_ENTRIES)..];
         let lines: Vec<String> = entries.iter().map(|entry| format!("{}: {:?}", entry.agent, entry.event)).collect();
         format!("--- journals\n{}", lines.join("\n"))

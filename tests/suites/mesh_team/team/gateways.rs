@@ -4,7 +4,7 @@ use std::os::unix::process::ExitStatusExt;
 
 use anyhow::{Result, ensure};
 use conclave_tests::cluster::{CLUSTER_TOKEN, Cluster, binary, free_address};
-use conclave_tests::mesh::wait_until_served;
+use conclave_tests::mesh::wait_until_gateway_lists_meshworks;
 use conclave_tests::process::{Launch, Process};
 use rustix::process::Signal;
 
@@ -56,7 +56,7 @@ impl Gateways {
     /// Starts a gateway that is not running, and waits until it serves requests.
     pub async fn restart(&mut self, index: usize) -> Result<()> {
         self.processes[index].start()?;
-        wait_until_served(&self.addresses[index], &self.key).await
+        wait_until_gateway_lists_meshworks(&self.addresses[index], &self.key).await
     }
 
     /// Fails if a gateway has ended by itself or has logged a panic.

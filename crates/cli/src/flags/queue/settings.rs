@@ -56,10 +56,10 @@ pub struct Settings {
     #[arg(long, value_parser = duration::within(0..=MAX_ITEM_TIME_MS))]
     pub retention: Option<Duration>,
     /// Maximum number of deliveries leased at once, 1 to 10000 [new queue: 1000]
-    #[arg(long, value_name = "COUNT", value_parser = in_flight(*MAX_IN_FLIGHT_RANGE.start()))]
+    #[arg(long, value_name = "COUNT", value_parser = in_flight_limit_parser(*MAX_IN_FLIGHT_RANGE.start()))]
     pub max_in_flight: Option<u32>,
     /// Maximum number of deliveries leased to one consumer, up to 10000; 0 for no per-consumer limit [new queue: 0]
-    #[arg(long, value_name = "COUNT", value_parser = in_flight(0))]
+    #[arg(long, value_name = "COUNT", value_parser = in_flight_limit_parser(0))]
     pub max_in_flight_per_consumer: Option<u32>,
     /// Dead-letter queue in the same room; '' selects the default, such as jobs.dead for the queue jobs [new queue: '']
     #[arg(long, value_name = "QUEUE", value_parser = parse_optional_queue_name)]
@@ -84,7 +84,7 @@ pub enum Overflow {
     DropOldest,
 }
 
-fn in_flight(least: u32) -> clap::builder::RangedI64ValueParser<u32> {
+fn in_flight_limit_parser(least: u32) -> clap::builder::RangedI64ValueParser<u32> {
     clap::value_parser!(u32).range(i64::from(least)..=i64::from(*MAX_IN_FLIGHT_RANGE.end()))
 }
 

@@ -16,7 +16,7 @@ fn project_flags_are_accepted_before_and_after_the_subcommand() {
 }
 
 #[test]
-fn token_create_has_the_default_project_only_without_an_api_key() {
+fn token_create_uses_the_default_project_only_if_no_api_key_is_given() {
     let project = |flags: &str| match command(&format!("token create --name ann{flags}")) {
         Command::Token { command: TokenCommand::Create(create) } => create.project.map(|project| project.to_string()),
         _ => panic!("another command"),

@@ -47,7 +47,7 @@ fn tokens_for(tables: TableWatch) -> (Arc<ProjectTokens>, Arc<ManualClock>) {
 }
 
 #[tokio::test]
-async fn token_grants_all_permissions_in_a_known_project_and_is_absent_otherwise() {
+async fn mesh_token_has_all_permissions_in_a_known_project_and_is_not_issued_for_an_unknown_one() {
     let (tables, watched) = watch::channel(None);
     let (tokens, clock) = tokens_for(watched);
     assert_eq!(tokens.token("shop"), None, "no table has arrived");
@@ -78,7 +78,7 @@ fn token_is_renewed_only_after_an_hour_or_a_change_of_access() {
 }
 
 #[test]
-fn revocations_fire_only_when_access_changes() {
+fn revocation_watchers_are_notified_only_if_the_table_changes_accepted_credentials() {
     let (tables, watched) = watch::channel(table(1, &["shop"]));
     let (tokens, _) = tokens_for(watched);
     let mut following = Box::pin(tokens.follow_table());

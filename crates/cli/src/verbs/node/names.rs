@@ -46,10 +46,10 @@ pub fn matching<'a>(table: &'a ClusterTable, name: &str) -> Vec<&'a Node> {
     let is_superseded = |node: &Node| {
         node.state == NodeState::Gone && table.present_nodes().any(|present| present.address == node.address)
     };
-    table.nodes.values().filter(|node| is_name_of(name, &node.address) && !is_superseded(node)).collect()
+    table.nodes.values().filter(|node| name_matches_address(name, &node.address) && !is_superseded(node)).collect()
 }
 
-fn is_name_of(name: &str, address: &str) -> bool {
+fn name_matches_address(name: &str, address: &str) -> bool {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let short = match host.trim_matches(['[', ']']) {
         // Keep an IP address whole. Unlike a DNS name, it has no short form that ends at the first dot.

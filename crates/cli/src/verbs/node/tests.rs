@@ -11,7 +11,7 @@ pub(crate) fn id(position: u8) -> NodeUuid {
 }
 
 /// Returns the replica with the id `position` on the node at `position`.
-pub(crate) fn replica_on(position: u8) -> Replica {
+pub(crate) fn replica_on_node(position: u8) -> Replica {
     Replica { replica: ReplicaId(position.into()), node: id(position), store: 1 }
 }
 
@@ -21,7 +21,7 @@ pub(crate) fn table_of(addresses: &[&str]) -> ClusterTable {
         let address = (*address).to_owned();
         (id(position), Node { node: id(position), address, zone: String::new(), state: NodeState::Up, store: 1 })
     };
-    let replicas = [1, 2, 3].map(replica_on).to_vec();
+    let replicas = [1, 2, 3].map(replica_on_node).to_vec();
     ClusterTable {
         cluster: ClusterUuid([9; 16]),
         revision: TableRevision(1),
@@ -55,7 +55,7 @@ fn selected(table: &ClusterTable, action: Action, names: &[&str], if_known: bool
 }
 
 #[test]
-fn node_is_selected_once_by_address_host_name_first_label_or_id() {
+fn address_host_name_first_dns_label_and_id_all_select_the_same_node_without_duplicates() {
     let table = table_of(&["host-1.rooms.svc:7100", "host-10.rooms.svc:7100", "10.0.0.3:7100", "[::1]:7100"]);
     let first_id = id(1).to_string();
     let names = ["host-1.rooms.svc:7100", "host-1.rooms.svc", "host-1", "HOST-1", &first_id];
@@ -67,7 +67,7 @@ fn node_is_selected_once_by_address_host_name_first_label_or_id() {
 }
 
 #[test]
-fn unknown_name_fails_with_the_hosts_unless_if_known_is_set() {
+fn unknown_host_name_gives_an_error_listing_the_hosts_unless_the_if_known_flag_is_set() {
     let table = table_of(&["c:1", "a:1", "b:1"]);
     let expected = "the cluster has no host \"d\": name one of a:1, b:1, c:1";
     assert_eq!(selected(&table, Action::Remove, &["a", "d"], false), Err(expected.to_owned()));
@@ -75,7 +75,7 @@ fn unknown_name_fails_with_the_hosts_unless_if_known_is_set() {
 }
 
 #[test]
-fn ambiguous_name_fails_with_its_hosts_even_if_if_known_is_set() {
+fn ambiguous_name_fails_and_lists_the_matching_hosts_even_with_the_if_known_flag() {
     let error = selected(&table_of(&["a:1", "a:2", "b:1"]), Action::Remove, &["a"], true).unwrap_err();
     assert!(error.starts_with("\"a\" is ambiguous"), "{error}");
     assert!(error.ends_with(&format!("a:1 (node {}), a:2 (node {})", id(1), id(2))), "{error}");

@@ -13,7 +13,11 @@ use crate::verbs::operator::OperatorClient;
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until `nodes` hold no replicas. `draining_since` is a table revision in which all of them are draining.
-pub async fn until_empty(client: &OperatorClient, nodes: &[&Node], draining_since: TableRevision) -> Result<()> {
+pub async fn wait_until_nodes_are_empty(
+    client: &OperatorClient,
+    nodes: &[&Node],
+    draining_since: TableRevision,
+) -> Result<()> {
     // Print the progress reports concurrently with the wait, so that they cannot delay it. A report takes seconds if a
     // host does not answer.
     tokio::select! {

@@ -18,7 +18,7 @@ const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
 
 /// The path of a condition or write in the request, such as `writes[2].put_entry`.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct PartName {
+pub(super) struct CommitPartPath {
     list: &'static str,
     pub index: usize,
     /// Name of the condition's or write's `oneof` field that is set, such as `put_entry`; `None` if no known field is
@@ -26,8 +26,8 @@ pub(super) struct PartName {
     kind: Option<&'static str>,
 }
 
-impl PartName {
-    pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> PartName {
+impl CommitPartPath {
+    pub fn of_condition(index: usize, condition: &v1::CommitCondition) -> CommitPartPath {
         let kind = condition.kind.as_ref().map(|kind| match kind {
             commit_condition::Kind::Entry(_) => "entry",
             commit_condition::Kind::Unchanged(_) => "unchanged",
@@ -35,10 +35,10 @@ impl PartName {
             commit_condition::Kind::Document(_) => "document",
             commit_condition::Kind::Etag(_) => "etag",
         });
-        PartName { list: "conditions", index, kind }
+        CommitPartPath { list: "conditions", index, kind }
     }
 
-    pub fn of_write(index: usize, write: &v1::CommitWrite) -> PartName {
+    pub fn of_write(index: usize, write: &v1::CommitWrite) -> CommitPartPath {
         let kind = write.kind.as_ref().map(|kind| match kind {
             commit_write::Kind::PutEntry(_) => "put_entry",
             commit_write::Kind::AddToEntry(_) => "add_to_entry",
@@ -49,7 +49,7 @@ impl PartName {
             commit_write::Kind::PostMessage(_) => "post_message",
             commit_write::Kind::PushUpdate(_) => "push_update",
         });
-        PartName { list: "writes", index, kind }
+        CommitPartPath { list: "writes", index, kind }
     }
 
     /// Adds this path to the message and to the metadata `field` of an error, and sets the metadata `index`.
@@ -73,24 +73,24 @@ impl PartName {
 /// The name of each condition and write of a proposed commit, with the key of its entry if it has one.
 #[derive(Default)]
 pub(super) struct Parts {
-    conditions: Vec<(PartName, Option<EntryKey>)>,
-    writes: Vec<(PartName, Option<EntryKey>)>,
+    conditions: Vec<(CommitPartPath, Option<EntryKey>)>,
+    writes: Vec<(CommitPartPath, Option<EntryKey>)>,
 }
 
 impl Parts {
-    pub fn add_condition(&mut self, name: PartName, condition: &CommitCondition) {
+    pub fn add_condition(&mut self, name: CommitPartPath, condition: &CommitCondition) {
         let key = if let CommitCondition::Entry { key, .. } = condition { Some(key.clone()) } else { None };
         self.conditions.push((name, key));
     }
 
-    pub fn add_write(&mut self, name: PartName, key: Option<EntryKey>) {
+    pub fn add_write(&mut self, name: CommitPartPath, key: Option<EntryKey>) {
         self.writes.push((name, key));
     }
 
     pub fn error_for_refusal(&self, ctx: &Context, part: CommitPart, refusal: Refusal) -> Fault {
         let (found, fault) = match part {
             CommitPart::Condition(index) => (self.conditions.get(index as usize), condition_error(ctx, refusal)),
-            CommitPart::Write(index) => (self.writes.get(index as usize), write_error(refusal)),
+            CommitPart::Write(index) => (self.writes.get(index as usize), fault_for_refused_write(refusal)),
         };
         let Some((name, key)) = found else { return fault };
         let value = match (refusal, key) {
@@ -122,7 +122,7 @@ fn condition_error(ctx: &Context, refusal: Refusal) -> Fault {
     }
 }
 
-fn write_error(refusal: Refusal) -> Fault {
+fn fault_for_refused_write(refusal: Refusal) -> Fault {
     let mut fault = refused(refusal);
     match refusal {
         Refusal::DeliveryUnknown { index }

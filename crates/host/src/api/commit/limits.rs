@@ -16,16 +16,22 @@ pub(super) fn check(request: &v1::CommitRequest) -> Result<(), Fault> {
     if writes.is_empty() {
         return Err(Fault::field_invalid("writes", "must hold at least 1"));
     }
-    check_sum("conditions", "conditions", MAX_COMMIT_CONDITIONS, 0, conditions.iter().map(|_| 1))?;
-    check_sum("writes", "writes", MAX_COMMIT_WRITES, 0, writes.iter().map(|_| 1))?;
+    check_total_within_limit("conditions", "conditions", MAX_COMMIT_CONDITIONS, 0, conditions.iter().map(|_| 1))?;
+    check_total_within_limit("writes", "writes", MAX_COMMIT_WRITES, 0, writes.iter().map(|_| 1))?;
     let condition_bytes = conditions.iter().map(Message::encoded_len).sum();
-    check_sum("writes", "bytes", MAX_COMMIT_BYTES, condition_bytes, writes.iter().map(Message::encoded_len))?;
-    check_sum("writes", "records", MAX_COMMIT_RECORDS, conditions.len(), writes.iter().map(records))?;
-    check_sum("writes", "nacked deliveries", MAX_COMMIT_NACKS, 0, writes.iter().map(nacked_deliveries))
+    check_total_within_limit(
+        "writes",
+        "bytes",
+        MAX_COMMIT_BYTES,
+        condition_bytes,
+        writes.iter().map(Message::encoded_len),
+    )?;
+    check_total_within_limit("writes", "records", MAX_COMMIT_RECORDS, conditions.len(), writes.iter().map(records))?;
+    check_total_within_limit("writes", "nacked deliveries", MAX_COMMIT_NACKS, 0, writes.iter().map(nacked_deliveries))
 }
 
 /// Checks that `start` plus the `amounts` of the elements of `field` is at most `limit`.
-fn check_sum(
+fn check_total_within_limit(
     field: &str,
     unit: &str,
     limit: usize,

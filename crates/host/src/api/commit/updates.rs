@@ -9,19 +9,19 @@
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};
 
-use super::errors::PartName;
+use super::errors::CommitPartPath;
 use crate::api::context::Context;
 use crate::documents::{InFlightUpdate, Outlook, PushRequest};
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Checks each document update, and inserts its operation into the writes of `commit`, at the index that its `PartName`
+/// Checks each document update, and inserts its operation into the writes of `commit`, at the index that its `CommitPartPath`
 /// holds.
 pub(super) async fn admit(
     ctx: &Context,
     request_id: &str,
     commit: &mut Commit,
-    updates: Vec<(PartName, PushRequest)>,
+    updates: Vec<(CommitPartPath, PushRequest)>,
 ) -> Result<Vec<InFlightUpdate>, Fault> {
     let mut in_flight = Vec::with_capacity(updates.len());
     if updates.is_empty() {
@@ -29,7 +29,7 @@ pub(super) async fn admit(
     }
     let is_retry = is_retry(ctx, request_id)?;
     let outlook =
-        if !is_retry && succeeds_on_snapshot(ctx, commit)? { Outlook::LikelyApplied } else { Outlook::Doubtful };
+        if !is_retry && commit_succeeds_in_dry_run(ctx, commit)? { Outlook::LikelyApplied } else { Outlook::Doubtful };
     for (name, mut update) in updates {
         if is_retry {
             // The first attempt may have created a document that has since been deleted. The retry would then look like
@@ -57,7 +57,7 @@ fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {
 }
 
 /// Applies the commit to a snapshot and discards the changes. Returns true if the commit was not refused.
-fn succeeds_on_snapshot(ctx: &Context, commit: &Commit) -> Result<bool, Fault> {
+fn commit_succeeds_in_dry_run(ctx: &Context, commit: &Commit) -> Result<bool, Fault> {
     if commit.conditions.is_empty() && commit.writes.is_empty() {
         return Ok(true);
     }

@@ -48,7 +48,7 @@ conclave_proto::for_each_frame!(frames);
 /// Validates a frame's request in the same way as a unary call, and wraps its response into a frame's body.
 async fn admit_request<R: Handler + Framed>(ctx: &Context, request: R) -> Result<Admitted<Body>, Fault> {
     let (room_name, target) = handler::resolve(&ctx.claims, &request)?;
-    ctx.check_room(&room_name)?;
+    ctx.check_is_same_room(&room_name)?;
     Ok(match handler::admit(ctx, request, target).await? {
         Admitted::Write(operation, reply) => {
             Admitted::Write(operation, Box::new(|ctx, outcome| reply(ctx, outcome).map(R::reply)))
@@ -88,7 +88,7 @@ impl Session {
             Some((name, queue)) if *name == parent => queue.clone(),
             _ => {
                 let (room_name, queue) = QueueName::parse(&String::from_utf8_lossy(&parent))?;
-                self.ctx.check_room(&room_name)?;
+                self.ctx.check_is_same_room(&room_name)?;
                 handler::authorize(&self.ctx, &v1::SendItemsRequest::METHOD, &queue)?;
                 // Copy the name, because `parent` points into a buffer shared with many other requests.
                 self.sent_to = Some((Bytes::copy_from_slice(&parent), queue.clone()));
@@ -104,7 +104,7 @@ impl Session {
     /// `is_resumed` is true if an earlier connection of the session had the subscription.
     pub(super) fn subject(&self, number: u64, request: v1::Subscribe, is_resumed: bool) -> Result<Subject, Fault> {
         let resource = request.resource.parse::<SubscribedResource>()?;
-        self.ctx.check_room(resource.room())?;
+        self.ctx.check_is_same_room(resource.room())?;
         Ok(match resource {
             SubscribedResource::Room(_) => Subject::Room { topics: Topics::named(&request.topics)? },
             SubscribedResource::Messages(_) => Subject::Messages,

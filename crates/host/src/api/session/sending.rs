@@ -36,7 +36,7 @@ impl Session {
     ///   that permit, and this function polls both.
     ///
     /// If a client stops reading, only that client's replies are delayed, and only until its stream ends.
-    pub(super) async fn send_events_upto(&mut self, revision: u64) -> Result<(), End> {
+    pub(super) async fn send_events_through_revision(&mut self, revision: u64) -> Result<(), End> {
         if self.subscriptions.is_empty() || revision == 0 {
             return Ok(());
         }

@@ -88,7 +88,7 @@ impl Subscriptions {
             return Err(Fault::field_invalid("subscription", "is in use; numbers are free once they are unsubscribed"));
         }
         if self.by_number.len() >= MAX_SUBSCRIPTIONS {
-            return Err(Fault::subscription_limit());
+            return Err(Fault::subscription_limit_reached());
         }
         let id = self.next_id;
         self.next_id += 1;
@@ -149,7 +149,7 @@ impl Subscriptions {
 
     /// Returns the next batch of events or marker that any subscription has ready. The subscriptions take turns.
     pub fn next(&mut self) -> Option<Next> {
-        let next = self.next_element_matching(|_| true);
+        let next = self.poll_matching_subscriptions(|_| true);
         self.pending = next.is_some();
         next
     }
@@ -157,7 +157,7 @@ impl Subscriptions {
     /// Returns the next event batch or marker that the client must receive before it gets a reply with revision `upto`.
     /// Only a subscription that has caught up or was resumed can hold back a reply in this way.
     pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
-        self.next_element_matching(|subscription| subscription.must_send_events_before_reply(upto))
+        self.poll_matching_subscriptions(|subscription| subscription.must_send_events_before_reply(upto))
     }
 
     /// True if a reply with revision `upto` must keep waiting, because a subscription is still loading events that may
@@ -169,7 +169,7 @@ impl Subscriptions {
         self.by_number.values().any(behind)
     }
 
-    fn next_element_matching(&mut self, which: impl Fn(&Subscription) -> bool) -> Option<Next> {
+    fn poll_matching_subscriptions(&mut self, which: impl Fn(&Subscription) -> bool) -> Option<Next> {
         let ready = |(_, subscription): &(&u64, &mut Subscription)| {
             which(subscription) && subscription.feed.as_ref().is_some_and(Feed::is_pending)
         };

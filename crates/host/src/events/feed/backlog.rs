@@ -49,7 +49,7 @@ impl Item {
     }
 
     /// True for a gap and for a document's compacted state. Both stand for changes that are no longer stored one by one.
-    fn replaces_history(&self) -> bool {
+    fn is_gap_or_compacted_state(&self) -> bool {
         matches!(self, Item::Gap(..) | Item::Update(Update { state: true, .. }))
     }
 
@@ -90,7 +90,7 @@ impl Backlog {
     /// If the newest buffered event belongs to a commit, lets the buffer accept the remaining events of that commit
     /// too.
     pub fn accept_rest_of_commit(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
-        if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.replaces_history()) {
+        if let Some((newest, _)) = self.items.back().filter(|(newest, _)| !newest.is_gap_or_compacted_state()) {
             self.accepts_upto = commits.commit_revision(newest.revision())?;
         }
         Ok(())
@@ -98,7 +98,7 @@ impl Backlog {
 
     /// Looks up the commit of each buffered event. Call this once the buffer is filled.
     pub fn find_commits(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
-        for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.replaces_history()) {
+        for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.is_gap_or_compacted_state()) {
             *commit_revision = commits.commit_revision(item.revision())?;
         }
         Ok(())
@@ -109,7 +109,7 @@ impl Backlog {
     }
 
     /// True if the event at revision `next` should wait, because enough events are buffered to fill one batch.
-    pub fn is_full_before(&self, next: Revision) -> bool {
+    pub fn is_too_full_for_event(&self, next: Revision) -> bool {
         next > self.accepts_upto && (self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS)
     }
 

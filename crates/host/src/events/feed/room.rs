@@ -140,7 +140,7 @@ impl RoomFeed {
         }
         let before = self.cursor.sent();
         let body = backlog.next();
-        let sent = backlog.revision_before_first_buffered_event().unwrap_or(reading.read_to()).max(before);
+        let sent = backlog.revision_before_first_buffered_event().unwrap_or(reading.last_read_revision()).max(before);
         self.cursor = Cursor::at(sent);
         if backlog.is_empty() && reading.is_done() {
             self.phase = Phase::Following;

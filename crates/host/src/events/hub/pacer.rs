@@ -51,7 +51,7 @@ pub struct Pacer {
 
 impl Pacer {
     /// Records that a listener took at least one event.
-    pub fn batch_taken(&mut self) {
+    pub fn count_delivered_batch(&mut self) {
         self.batches = self.batches.saturating_add(1);
     }
 
@@ -98,51 +98,51 @@ mod tests {
 
     /// Returns a pacer and the time at which it woke its listeners. Since that time, the listeners have taken `batches`
     /// batches of events.
-    fn after_wake(batches: u32) -> (Pacer, Instant) {
+    fn pacer_after_waking_listeners(batches: u32) -> (Pacer, Instant) {
         let (mut pacer, now) = (Pacer::default(), Instant::now());
         assert_eq!(pacer.published(now, 100), Wake::AllNow);
-        (0..batches).for_each(|_| pacer.batch_taken());
+        (0..batches).for_each(|_| pacer.count_delivered_batch());
         (pacer, now)
     }
 
     #[test]
     fn events_for_a_few_listeners_are_not_delayed() {
-        let (mut pacer, now) = after_wake(4);
+        let (mut pacer, now) = pacer_after_waking_listeners(4);
         assert_eq!(pacer.published(now, 100), Wake::AllNow);
     }
 
     #[test]
     fn event_after_a_quiet_time_is_not_delayed() {
-        let (mut pacer, now) = after_wake(10_000);
+        let (mut pacer, now) = pacer_after_waking_listeners(10_000);
         assert_eq!(pacer.published(now + MAX_ROUND, 100), Wake::AllNow);
     }
 
     #[test]
-    fn round_grows_with_the_number_of_batches_up_to_the_maximum() {
+    fn wake_up_round_lasts_longer_after_more_batches_up_to_the_maximum() {
         for (batches, steps) in [(10, 1), (50, 5), (10_000, MAX_STEPS)] {
-            let (mut pacer, now) = after_wake(batches);
+            let (mut pacer, now) = pacer_after_waking_listeners(batches);
             assert_eq!(pacer.published(now, 100), Wake::InRound { steps });
             assert_eq!(pacer.round_ended(now + STEP * steps), Wake::Nobody);
         }
     }
 
     #[test]
-    fn events_that_are_published_during_a_round_are_sent_after_it() {
+    fn events_published_while_listeners_are_being_woken_are_sent_after_that_round() {
         for (batches, next) in [(50, Wake::InRound { steps: 5 }), (1, Wake::AllNow)] {
-            let (mut pacer, now) = after_wake(10_000);
+            let (mut pacer, now) = pacer_after_waking_listeners(10_000);
             assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
             assert_eq!(pacer.published(now, 100), Wake::Nobody);
-            (0..batches).for_each(|_| pacer.batch_taken());
+            (0..batches).for_each(|_| pacer.count_delivered_batch());
             assert_eq!(pacer.round_ended(now + MAX_ROUND), next);
         }
     }
 
     #[test]
     fn large_events_are_not_delayed() {
-        let (mut pacer, now) = after_wake(10_000);
+        let (mut pacer, now) = pacer_after_waking_listeners(10_000);
         assert_eq!(pacer.published(now, MAX_WAITING_BYTES), Wake::AllNow);
 
-        let (mut pacer, now) = after_wake(10_000);
+        let (mut pacer, now) = pacer_after_waking_listeners(10_000);
         assert_eq!(pacer.published(now, 100), Wake::InRound { steps: MAX_STEPS });
         assert_eq!(pacer.published(now, MAX_WAITING_BYTES - 1), Wake::Nobody);
         assert_eq!(pacer.published(now, 1), Wake::AllNow);

@@ -196,7 +196,7 @@ async fn listener_is_woken_by_an_event_published_before_it_started_waiting() {
 
 /// Joins 1,000 listeners to the channel, publishes one event, and lets each listener read. The listeners' filters
 /// accept the event only if `wanted` is true.
-fn crowd_that_has_read(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
+fn join_listeners_and_read_event(hub: &Hub, channel: Channel, wanted: bool) -> Vec<(ListenerHandle, Arc<Notify>)> {
     let join = |wake: Arc<Notify>| (hub.join(ROOM, channel, Listener::Anonymous, wake.clone()), wake);
     let mut crowd: Vec<_> = std::iter::repeat_with(Arc::default).take(1_000).map(join).collect();
     hub.publish(ROOM, channel, [event(1, None, Audience::All)]);
@@ -218,7 +218,7 @@ fn was_woken(wake: &Notify) -> bool {
 #[tokio::test(start_paused = true)]
 async fn many_state_watchers_are_woken_in_groups_for_changes_that_follow_each_other_closely() {
     let (hub, begun) = (Hub::default(), Instant::now());
-    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
     for revision in [2, 3] {
         hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
     }
@@ -231,9 +231,9 @@ async fn many_state_watchers_are_woken_in_groups_for_changes_that_follow_each_ot
 }
 
 #[tokio::test(start_paused = true)]
-async fn change_during_a_round_reaches_watchers_that_had_their_turn_or_have_just_joined() {
+async fn change_during_a_wake_up_round_also_reaches_already_woken_and_newly_joined_watchers() {
     let hub = Hub::default();
-    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
     hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
     wait_for_wake_up(&crowd[0].1).await;
     assert_eq!(revisions(&mut crowd[0].0).1, [2]);
@@ -248,9 +248,9 @@ async fn change_during_a_round_reaches_watchers_that_had_their_turn_or_have_just
 }
 
 #[tokio::test(start_paused = true)]
-async fn rounds_follow_each_other_while_changes_keep_coming() {
+async fn listeners_of_a_busy_channel_are_woken_for_each_new_change() {
     let hub = Hub::default();
-    let mut crowd = crowd_that_has_read(&hub, Channel::State, true);
+    let mut crowd = join_listeners_and_read_event(&hub, Channel::State, true);
     for revision in 2..6 {
         hub.publish(ROOM, Channel::State, [event(revision, None, Audience::All)]);
         for (listening, wake) in &mut crowd {
@@ -261,10 +261,10 @@ async fn rounds_follow_each_other_while_changes_keep_coming() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn wake_up_is_not_delayed_in_other_channels_or_by_watchers_of_other_keys() {
+async fn wake_up_is_immediate_for_message_listeners_and_for_state_listeners_that_took_no_events() {
     for (channel, wanted) in [(Channel::Messages, true), (Channel::State, false)] {
         let hub = Hub::default();
-        let crowd = crowd_that_has_read(&hub, channel, wanted);
+        let crowd = join_listeners_and_read_event(&hub, channel, wanted);
         hub.publish(ROOM, channel, [event(2, None, Audience::All)]);
         assert!(crowd.iter().all(|(_, wake)| was_woken(wake)), "{channel:?}");
     }
@@ -273,7 +273,7 @@ async fn wake_up_is_not_delayed_in_other_channels_or_by_watchers_of_other_keys()
 #[tokio::test(start_paused = true)]
 async fn deleting_the_room_wakes_watchers_whose_wake_up_is_delayed() {
     let hub = Hub::default();
-    let crowd = crowd_that_has_read(&hub, Channel::State, true);
+    let crowd = join_listeners_and_read_event(&hub, Channel::State, true);
     hub.publish(ROOM, Channel::State, [event(2, None, Audience::All)]);
     hub.end_room(ROOM);
     assert!(crowd.iter().all(|(_, wake)| was_woken(wake)));

@@ -25,7 +25,7 @@ pub(super) fn idle(members: &[Arc<Member>]) {
 }
 
 /// Makes newly published events of size `bytes` readable, and wakes the listeners when the channel's [`pacer`] says so.
-pub(super) fn with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
+pub(super) fn wake_with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
     // Mark the listeners as having pending events before asking the pacer when to wake them. If listeners are already
     // being woken a few at a time, the pacer starts nothing new, so the running task must see the marks.
     mark_pending(members);

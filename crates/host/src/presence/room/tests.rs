@@ -69,7 +69,7 @@ fn participant_is_present_until_its_lease_expires() {
 }
 
 #[test]
-fn a_renewed_lease_runs_from_its_renewal() {
+fn renewed_lease_expires_one_lease_duration_after_the_renewal() {
     let mut room = RoomPresence::default();
     let ada = room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     let renewed = START.plus_ms(20_000);

@@ -17,14 +17,14 @@ use crate::state::requests::put_if;
 use crate::state::{read, with_lab, write};
 
 /// Asserts that a commit fails at its second condition and writes nothing. Returns the error's metadata.
-async fn failed_condition(ada: &Caller, condition: Condition, kind: &str) -> BTreeMap<String, String> {
+async fn assert_commit_fails_at_condition(ada: &Caller, condition: Condition, kind: &str) -> BTreeMap<String, String> {
     let result = ada.commit(commit_if([entry_at("state/result", 0), condition], [put("state/result", "42")])).await;
     assert_eq!(read(ada, "result").await, None);
     assert_failed_at(result, ErrorReason::ConditionFailed, &format!("conditions[1].{kind}"))
 }
 
 /// Asserts that a commit fails at its second write and undoes the first. Returns the error's metadata.
-async fn failed_write(ada: &Caller, write: Write, field: &str) -> BTreeMap<String, String> {
+async fn assert_second_write_fails(ada: &Caller, write: Write, field: &str) -> BTreeMap<String, String> {
     let result = ada.commit(commit([put("state/result", "42"), write])).await;
     assert_eq!(read(ada, "result").await, None);
     assert_failed_at(result, ErrorReason::ConditionFailed, &format!("writes[1].{field}"))
@@ -39,13 +39,13 @@ async fn conflict_on_an_entry_reports_its_revision_and_a_value_of_up_to_1_kib() 
         let expected = is_reported.then(|| BASE64_STANDARD.encode(value));
         let conditional_put = Write::PutEntry(put_if("lock", "ada", Absent(true)));
         for metadata in [
-            failed_condition(&ada, entry_at("state/lock", 0), "entry").await,
-            failed_write(&ada, conditional_put, "put_entry.condition").await,
+            assert_commit_fails_at_condition(&ada, entry_at("state/lock", 0), "entry").await,
+            assert_second_write_fails(&ada, conditional_put, "put_entry.condition").await,
         ] {
             assert_eq!((&metadata["revision"], metadata.get("value")), (&revision.to_string(), expected.as_ref()));
         }
     }
-    let absent = failed_condition(&ada, entry_at("state/absent", 1), "entry").await;
+    let absent = assert_commit_fails_at_condition(&ada, entry_at("state/absent", 1), "entry").await;
     assert_eq!((&*absent["revision"], absent.get("value")), ("0", None));
 }
 
@@ -66,8 +66,14 @@ async fn conflict_on_a_prefix_or_a_document_reports_the_revision_of_the_change()
     let since = write(&ada, "game/phase", "lobby").await;
     let changed = write(&ada, "game/round", "1").await;
     let pushed = ada.push(NOTES, replica(1).insert(TEXT, 0, "text").unwrap()).await.unwrap();
-    assert_eq!(failed_condition(&ada, unchanged("game/", since), "unchanged").await["revision"], changed.to_string());
-    assert_eq!(failed_condition(&ada, document_at(NOTES, 0), "document").await["revision"], pushed.to_string());
+    assert_eq!(
+        assert_commit_fails_at_condition(&ada, unchanged("game/", since), "unchanged").await["revision"],
+        changed.to_string()
+    );
+    assert_eq!(
+        assert_commit_fails_at_condition(&ada, document_at(NOTES, 0), "document").await["revision"],
+        pushed.to_string()
+    );
     ada.commit(commit_if([unchanged("game/", changed), document_at(NOTES, pushed)], [post("", "ok")])).await.unwrap();
 }
 
@@ -78,25 +84,31 @@ async fn conflict_on_the_etag_reports_the_current_etag() {
     let metadata = [("topic".to_owned(), "plans".to_owned())].into();
     let update = v1::UpdateRoomRequest { name: LAB.into(), metadata, ..Default::default() };
     let current = ada.rooms().update_room(ada.request(update)).await.unwrap().into_inner().room.unwrap().etag;
-    assert_eq!(failed_condition(&ada, etag(&old), "etag").await["etag"], current);
+    assert_eq!(assert_commit_fails_at_condition(&ada, etag(&old), "etag").await["etag"], current);
     ada.commit(commit_if([etag(&current)], [post("", "ok")])).await.unwrap();
 }
 
 #[tokio::test]
 async fn delivery_that_is_no_longer_in_flight_fails_the_commit_and_the_error_says_why() {
     let (cluster, ada) = with_lab().await;
-    let (acked, expired) = (ada.new_delivery().await, ada.new_delivery().await);
+    let (acked, expired) = (ada.send_and_receive_one_item().await, ada.send_and_receive_one_item().await);
     ada.ack(JOBS, &[acked]).await.unwrap();
     cluster.clock(0).advance(LEASE - Duration::from_secs(60));
-    let current = ada.new_delivery().await;
-    assert_eq!(failed_condition(&ada, in_flight(JOBS, acked), "delivery").await["delivery"], "ALREADY_DONE");
-    let metadata = failed_write(&ada, ack(JOBS, &[current, acked]), "ack_deliveries.deliveries[1]").await;
+    let current = ada.send_and_receive_one_item().await;
+    assert_eq!(
+        assert_commit_fails_at_condition(&ada, in_flight(JOBS, acked), "delivery").await["delivery"],
+        "ALREADY_DONE"
+    );
+    let metadata = assert_second_write_fails(&ada, ack(JOBS, &[current, acked]), "ack_deliveries.deliveries[1]").await;
     assert_eq!(metadata["delivery"], "ALREADY_DONE");
 
     cluster.clock(0).advance(Duration::from_secs(120));
-    assert_eq!(failed_condition(&ada, in_flight(JOBS, expired), "delivery").await["delivery"], "STALE");
+    assert_eq!(assert_commit_fails_at_condition(&ada, in_flight(JOBS, expired), "delivery").await["delivery"], "STALE");
     for (write, kind) in [(ack(JOBS, &[current, expired]), "ack"), (nack(JOBS, &[current, expired]), "nack")] {
-        assert_eq!(failed_write(&ada, write, &format!("{kind}_deliveries.deliveries[1]")).await["delivery"], "STALE");
+        assert_eq!(
+            assert_second_write_fails(&ada, write, &format!("{kind}_deliveries.deliveries[1]")).await["delivery"],
+            "STALE"
+        );
     }
     assert_eq!(ada.ack(JOBS, &[current]).await.unwrap(), [AckResult::Acked], "a failed commit ended the delivery");
 }

@@ -41,7 +41,7 @@ async fn assert_frames_succeed(session: &mut Stream, sequences: std::ops::RangeI
 }
 
 #[tokio::test]
-async fn commit_whose_condition_needs_a_frame_in_flight_applies_its_update() {
+async fn commit_whose_condition_depends_on_a_pending_put_applies_its_document_update() {
     let (_cluster, ada) = with_lab().await;
     let [first, second, third] = three_keystrokes();
     ada.push(NOTES, first).await.unwrap();
@@ -52,7 +52,7 @@ async fn commit_whose_condition_needs_a_frame_in_flight_applies_its_update() {
 }
 
 #[tokio::test]
-async fn update_may_follow_a_commit_in_flight_whose_condition_needs_an_earlier_frame() {
+async fn update_may_depend_on_a_pending_commit_whose_condition_depends_on_a_pending_put() {
     let (_cluster, ada) = with_lab().await;
     let [first, second, third] = three_keystrokes();
     ada.push(NOTES, first).await.unwrap();
@@ -124,7 +124,7 @@ async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
     let result = ada.commit(commit(pair.clone().map(|update| push(NOTES, update)))).await;
     assert_failed_at(result, ErrorReason::DocumentTooLarge, "writes[1].push_update");
     for updates in [vec![too_large], pair.to_vec()] {
-        assert_eq!(refusal_of_resent_commit(&ada, updates.clone()).await, ErrorReason::DocumentTooLarge);
+        assert_eq!(resent_commit_error_reason(&ada, updates.clone()).await, ErrorReason::DocumentTooLarge);
         let mut session = send_put_and_dependent_commit(&ada, updates).await;
         assert_frames_succeed(&mut session, 1..=1).await;
         assert_eq!(session.refused(2).await, ErrorReason::DocumentTooLarge);
@@ -135,7 +135,7 @@ async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
 
 /// Resumes a session and sends a commit under a sequence number that counts as resent, although the host never saw a
 /// first attempt. Returns the reason with which the host refuses the commit.
-async fn refusal_of_resent_commit(ada: &Caller, updates: Vec<Bytes>) -> ErrorReason {
+async fn resent_commit_error_reason(ada: &Caller, updates: Vec<Bytes>) -> ErrorReason {
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, requests::put("lock", "ada").into_body());
     assert_frames_succeed(&mut session, 1..=1).await;

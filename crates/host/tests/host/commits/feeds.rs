@@ -13,9 +13,9 @@ use super::requests::{commit, post, put};
 use crate::cluster::{Cluster, THREE_HOSTS};
 use crate::state::requests::{self, watch};
 use crate::state::watcher::Watcher;
-use crate::state::{with_lab, with_lab_on};
+use crate::state::{start_cluster_with_lab_room, with_lab};
 
-use history::{History, LARGE_BYTES, SHOWN, put_hidden, put_shown};
+use history::{History, LARGE_BYTES, SHOWN, put_entry_hidden_from_watchers, put_entry_matching_feed_filter};
 use reader::{Batch, Feed, Reader};
 
 const ROOM_FEEDS: [Feed; 4] =
@@ -33,7 +33,7 @@ async fn check_resuming_after_each_batch(cluster: &Cluster, history: &History, f
 /// resume after each batch, on the same leader.
 async fn check_catching_up(feeds: &[Feed]) {
     let (cluster, ada) = with_lab().await;
-    let mut history = History::with_document(&ada).await;
+    let mut history = History::start_after_creating_document(&ada).await;
     history.make_oversized_commits(&ada).await;
     for &feed in feeds {
         let batches = Reader::open(&cluster, feed, history.start).await.until_live().await;
@@ -45,9 +45,9 @@ async fn check_catching_up(feeds: &[Feed]) {
 
 /// Checks the event batches that readers of `feeds` receive: first live, as the commits happen, and then when the
 /// readers resume on a new leader.
-async fn check_live_and_on_a_new_leader(feeds: &[Feed]) {
-    let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
-    let mut history = History::with_document(&ada).await;
+async fn check_feeds_live_and_resumed(feeds: &[Feed]) {
+    let (mut cluster, ada) = start_cluster_with_lab_room(THREE_HOSTS).await;
+    let mut history = History::start_after_creating_document(&ada).await;
     let mut readers = Vec::new();
     for &feed in feeds {
         let mut reader = Reader::open(&cluster, feed, history.start).await;
@@ -88,23 +88,23 @@ async fn document_reader_that_catches_up_gets_whole_commits_and_can_resume_after
 
 #[tokio::test]
 async fn live_room_watchers_get_whole_commits_and_can_resume_on_a_new_leader() {
-    check_live_and_on_a_new_leader(&ROOM_FEEDS).await;
+    check_feeds_live_and_resumed(&ROOM_FEEDS).await;
 }
 
 #[tokio::test]
 async fn live_entry_and_message_readers_get_whole_commits_and_can_resume_on_a_new_leader() {
-    check_live_and_on_a_new_leader(&ENTRY_AND_MESSAGE_FEEDS).await;
+    check_feeds_live_and_resumed(&ENTRY_AND_MESSAGE_FEEDS).await;
 }
 
 #[tokio::test]
 async fn live_document_reader_gets_whole_commits_and_can_resume_on_a_new_leader() {
-    check_live_and_on_a_new_leader(&[Feed::OpenDocument]).await;
+    check_feeds_live_and_resumed(&[Feed::OpenDocument]).await;
 }
 
 #[tokio::test]
-async fn page_of_entry_changes_exceeds_its_size_to_end_with_a_whole_commit() {
+async fn page_of_entry_changes_exceeds_the_page_size_rather_than_splitting_a_commit() {
     let (_cluster, ada) = with_lab().await;
-    let mut history = History::with_document(&ada).await;
+    let mut history = History::start_after_creating_document(&ada).await;
     history.make_oversized_commits(&ada).await;
     for page_size in [1, 7, 100, 256] {
         let mut request = v1::ListEntryChangesRequest { page_size, ..requests::history(SHOWN) };
@@ -123,22 +123,28 @@ async fn page_of_entry_changes_exceeds_its_size_to_end_with_a_whole_commit() {
 }
 
 #[tokio::test]
-async fn commits_made_during_a_snapshot_follow_it_whole() {
+async fn commits_made_during_a_snapshot_arrive_after_it_and_are_not_split_across_batches() {
     let (cluster, ada) = with_lab().await;
     // These entries exceed all transport buffers, so the host cannot finish the snapshot until the watcher reads on.
     for number in 0..50 {
-        ada.commit(commit([put_shown(2 * number, 128 << 10), put_shown(2 * number + 1, 128 << 10)])).await.unwrap();
+        ada.commit(commit([
+            put_entry_matching_feed_filter(2 * number, 128 << 10),
+            put_entry_matching_feed_filter(2 * number + 1, 128 << 10),
+        ]))
+        .await
+        .unwrap();
     }
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut watcher = Watcher::open(&bob, watch(SHOWN, 0)).await.unwrap();
     let (revision, first_part) = watcher.snapshot_part().await;
     let mut history = History::starting_at(revision);
     for _ in 0..3 {
-        let writes = (0..4).flat_map(|number| [put_shown(number, LARGE_BYTES), put_hidden()]);
+        let writes = (0..4)
+            .flat_map(|number| [put_entry_matching_feed_filter(number, LARGE_BYTES), put_entry_hidden_from_watchers()]);
         history.commit(&ada, writes.collect()).await;
     }
 
-    watcher.complete_snapshot(revision, first_part).await;
+    watcher.read_rest_of_snapshot(revision, first_part).await;
     let mut batches = Vec::new();
     while let WatchBody::EventBatch(batch) = watcher.next().await.unwrap() {
         batches.push(Batch { cursor: watcher.cursor, events: batch.events().unwrap() });
@@ -153,7 +159,7 @@ async fn session_gets_the_entry_changes_of_its_own_commit_in_one_batch_before_th
     let mut session = ada.begin("lab").await.unwrap();
     let topics = vec![v1::Topic::State.into(), v1::Topic::Messages.into()];
     let subscribe = v1::Subscribe { resource: LAB.into(), topics, ..Default::default() };
-    session.ask_for_subscription(1, 1, v1::client_frame::Body::Subscribe(subscribe));
+    session.send_subscription_frame(1, 1, v1::client_frame::Body::Subscribe(subscribe));
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     let Body::Live(live) = session.reply(0).await else { panic!("expected the `Live` marker") };
 

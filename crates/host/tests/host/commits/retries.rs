@@ -7,7 +7,7 @@ use super::{JOBS, NOTES, assert_failed_at};
 use crate::calls::{Caller, refusal};
 use crate::cluster::THREE_HOSTS;
 use crate::documents::{TEXT, replica};
-use crate::state::{read, send_frame, with_lab, with_lab_on, write};
+use crate::state::{read, send_frame, start_cluster_with_lab_room, with_lab, write};
 
 /// Yjs client id of the commits' updates. It must be at least 1,000, because a room ignores lower ids when it checks
 /// whether an update comes from a copy of a deleted document.
@@ -18,7 +18,7 @@ const WORKER: u64 = 7_000;
 async fn commit_that_succeeds_once(ada: &Caller, name: &str) -> v1::CommitRequest {
     let (entry, document) = (format!("state/{name}"), format!("documents/{name}"));
     let writes = [
-        ack(JOBS, &[ada.new_delivery().await]),
+        ack(JOBS, &[ada.send_and_receive_one_item().await]),
         add(&entry, 1),
         send("queues/next", &["job"]),
         post("", "finished"),
@@ -32,8 +32,8 @@ fn with_id(request_id: &str, request: v1::CommitRequest) -> v1::CommitRequest {
 }
 
 #[tokio::test]
-async fn repeated_call_and_frame_get_their_first_results_also_on_a_new_leader() {
-    let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
+async fn retried_commit_gets_its_first_result_as_call_or_frame_even_after_a_leader_change() {
+    let (mut cluster, ada) = start_cluster_with_lab_room(THREE_HOSTS).await;
     let call = with_id("once", commit_that_succeeds_once(&ada, "by-call").await);
     let frame = commit_that_succeeds_once(&ada, "by-frame").await;
     let mut session = ada.begin("lab").await.unwrap();

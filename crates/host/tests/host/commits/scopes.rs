@@ -48,7 +48,13 @@ fn caller_with<'a>(cluster: &Cluster, ada: &Caller, scopes: impl IntoIterator<It
 
 /// Checks that the commit needs `scope`. A caller with all other scopes must get an error that names `field`, and a
 /// caller with only `scope` must succeed.
-async fn check_needs(cluster: &Cluster, ada: &Caller, request: v1::CommitRequest, scope: &str, field: &str) {
+async fn check_commit_needs_scope(
+    cluster: &Cluster,
+    ada: &Caller,
+    request: v1::CommitRequest,
+    scope: &str,
+    field: &str,
+) {
     // Leave out `scope` and any write scope that includes it. The name of such a write scope starts with the name of
     // the read scope.
     let others = SCOPES.into_iter().filter(|other| !other.starts_with(scope));
@@ -62,7 +68,7 @@ async fn check_needs(cluster: &Cluster, ada: &Caller, request: v1::CommitRequest
 #[tokio::test]
 async fn each_kind_of_condition_needs_the_scope_to_read_its_resource() {
     let (cluster, ada) = with_lab().await;
-    let delivery = ada.new_delivery().await;
+    let delivery = ada.send_and_receive_one_item().await;
     let room = ada.get_room("lab").await.unwrap();
     let rows = [
         (etag(&room.room.unwrap().etag), "rooms.read", "etag"),
@@ -73,14 +79,14 @@ async fn each_kind_of_condition_needs_the_scope_to_read_its_resource() {
     ];
     for (condition, scope, field) in rows {
         let request = commit_if([condition], [put("state/own", "value")]);
-        check_needs(&cluster, &ada, request, scope, &format!("conditions[0].{field}")).await;
+        check_commit_needs_scope(&cluster, &ada, request, scope, &format!("conditions[0].{field}")).await;
     }
 }
 
 #[tokio::test]
-async fn each_kind_of_write_needs_the_scope_of_its_own_call() {
+async fn each_kind_of_write_in_a_commit_needs_the_same_scope_as_the_standalone_call() {
     let (cluster, ada) = with_lab().await;
-    let (done, failed) = (ada.new_delivery().await, ada.new_delivery().await);
+    let (done, failed) = (ada.send_and_receive_one_item().await, ada.send_and_receive_one_item().await);
     let rows = [
         (put("state/game/round", "1"), "state, not read-only", "put_entry.name"),
         (add("state/game/round", 1), "state, not read-only", "add_to_entry.name"),
@@ -93,6 +99,6 @@ async fn each_kind_of_write_needs_the_scope_of_its_own_call() {
     ];
     for (write, scope, field) in rows {
         let request = commit([put("state/own", "value"), write]);
-        check_needs(&cluster, &ada, request, scope, &format!("writes[1].{field}")).await;
+        check_commit_needs_scope(&cluster, &ada, request, scope, &format!("writes[1].{field}")).await;
     }
 }

@@ -23,7 +23,7 @@ async fn check_commit_of_every_kind(
     let [lock, result, visits, jobs, next, notes] =
         ["state/lock", "state/result", "state/visits", "queues/jobs", "queues/next", "documents/notes"]
             .map(|name| format!("{prefix}{name}"));
-    let (done, failed) = (ada.new_delivery().await, ada.new_delivery().await);
+    let (done, failed) = (ada.send_and_receive_one_item().await, ada.send_and_receive_one_item().await);
     let before = write(ada, "lock", "ada").await;
     let room = ada.get_room("lab").await.unwrap().room.unwrap();
     let conditions = [
@@ -65,13 +65,13 @@ async fn check_commit_of_every_kind(
     let receive = receive_request("rooms/lab/queues/next", Duration::ZERO, LEASE);
     let sent = ada.receive(v1::ReceiveItemsRequest { max_items: 3, ..receive }).await.unwrap();
     assert_eq!(bodies(&sent), ["one", "two"]);
-    let posted = Watcher::open_room(ada, &[v1::Topic::Messages], before).await.batch().await;
+    let posted = Watcher::watch_room_topics(ada, &[v1::Topic::Messages], before).await.batch().await;
     assert_eq!((posted.len(), posted[0].revision, &*posted[0].participant), (1, before + 7, "ada"));
     assert_eq!(ada.read_document(NOTES).await.text(TEXT), "report");
 }
 
 #[tokio::test]
-async fn call_with_full_names_applies_every_kind_of_write() {
+async fn unary_commit_with_full_resource_names_applies_every_kind_of_write() {
     let (_cluster, ada) = with_lab().await;
     check_commit_of_every_kind(&ada, &format!("{LAB}/"), async |request| ada.commit(request).await.unwrap()).await;
 }

@@ -66,7 +66,7 @@ impl Merging {
 async fn write(stream: &mut Stream, author: &mut Replica, sequences: std::ops::RangeInclusive<u64>, bytes: usize) {
     for sequence in sequences {
         let update = author.insert(TEXT, 0, &"x".repeat(bytes)).expect("an update");
-        stream.ask_acknowledging(sequence, sequence - 1, push(PLAN, update));
+        stream.send_frame_with_acknowledgement(sequence, sequence - 1, push(PLAN, update));
         pushed(stream, sequence).await;
     }
 }
@@ -171,7 +171,7 @@ async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
 
     // The subscription number can be reused.
     let subscribe = v1::Subscribe { resource: name("notes/done"), create: Some(false), ..Default::default() };
-    other.ask_for_subscription(5, 9, Asked::Subscribe(subscribe));
+    other.send_subscription_frame(5, 9, Asked::Subscribe(subscribe));
     assert_eq!(other.refused(5).await, ErrorReason::DocumentNotFound);
     other.follow(6, 9, &name("notes/new"), 0).await;
 }

@@ -119,9 +119,9 @@ async fn reply_to_a_retried_frame_is_sent_after_earlier_events_of_resumed_subscr
     // Resume the session and resend the post. A gateway does the same when its connection to the host breaks before the
     // reply arrives.
     let mut resumed = ada.resume("lab", own.token(), 1).await.unwrap();
-    resumed.ask_for_subscription(0, 1, subscribe(LOG, others[0]));
-    resumed.ask_for_subscription(0, 2, subscribe(LAB, others[0]));
-    resumed.ask_for_subscription(0, 3, subscribe(LOG, 1_000_000));
+    resumed.send_subscription_frame(0, 1, subscribe(LOG, others[0]));
+    resumed.send_subscription_frame(0, 2, subscribe(LAB, others[0]));
+    resumed.send_subscription_frame(0, 3, subscribe(LOG, 1_000_000));
     resumed.ask(1, post("mine"));
     let mut seen = [Vec::new(), Vec::new()];
     let answered = loop {
@@ -152,7 +152,7 @@ async fn failure_to_resume_a_subscription_does_not_block_the_sessions_replies() 
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
-    session.ask_for_subscription(0, 1, subscribe(LOG, 1_000_000));
+    session.send_subscription_frame(0, 1, subscribe(LOG, 1_000_000));
     session.ask(1, post("mine"));
     assert_eq!(session.ended(1).await, ErrorReason::CursorAhead);
     session.posted(1).await;
@@ -166,7 +166,7 @@ async fn slow_client_gets_missed_events_before_the_reply_to_its_next_request() {
     // Post more messages than the host queues for sending to one session. The replies to the frames below must then
     // wait until the client reads the earlier events.
     let others = other.post_many_messages(1..=900, 3_500).await;
-    session.ask_for_subscription(0, 1, subscribe(LOG, 0));
+    session.send_subscription_frame(0, 1, subscribe(LOG, 0));
     session.ask(1, post("mine"));
     session.ask(2, get_room());
     session.ask(3, post("mine too"));
@@ -212,27 +212,27 @@ async fn refused_subscription_leaves_its_subscription_number_reusable() {
         (1, subscribe(LAB, 1_000), ErrorReason::CursorAhead),
     ];
     for (sequence, (number, asked, reason)) in (1..).zip(refusals) {
-        session.ask_for_subscription(sequence, number, asked);
+        session.send_subscription_frame(sequence, number, asked);
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
     session.follow(10, 1, LOG, 0).await;
-    session.ask_for_subscription(11, 1, subscribe(LAB, 0));
+    session.send_subscription_frame(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
     // Sequence number 0 marks a `Subscribe` that a gateway replays. The host sends a reply to a replayed `Subscribe`
     // only if it fails.
-    session.ask_for_subscription(0, 2, subscribe(LOG, 1_000));
+    session.send_subscription_frame(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
-    session.ask_for_subscription(0, 2, subscribe(LOG, 0));
+    session.send_subscription_frame(0, 2, subscribe(LOG, 0));
     assert!(session.until_live(2).await.is_empty());
 
-    session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
-    session.ask_for_subscription(0, 2, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.send_subscription_frame(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.send_subscription_frame(0, 2, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.follow(12, 1, LOG, 0).await;
     for number in 2..=MAX_SUBSCRIPTIONS as u64 {
-        session.ask_for_subscription(0, number, subscribe(LOG, 0));
+        session.send_subscription_frame(0, number, subscribe(LOG, 0));
     }
-    session.ask_for_subscription(13, MAX_SUBSCRIPTIONS as u64 + 1, subscribe(LOG, 0));
+    session.send_subscription_frame(13, MAX_SUBSCRIPTIONS as u64 + 1, subscribe(LOG, 0));
     let refused = loop {
         match session.next().await.unwrap() {
             v1::ServerFrame { reply_to: 13, body: Some(Body::Status(status)), .. } => break status,
@@ -248,7 +248,7 @@ async fn subscription_catch_up_includes_the_sessions_earlier_writes() {
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, send(JOBS, "before"));
-    session.ask_for_subscription(2, 1, subscribe(LAB, 0));
+    session.send_subscription_frame(2, 1, subscribe(LAB, 0));
     session.ask(3, get_queue(JOBS));
     let sent = session.sent(1).await.revision;
     let subscribed = session.next().await.unwrap();
@@ -284,7 +284,7 @@ async fn subscription_resumes_from_its_cursor_on_a_new_leader() {
     let (_, resumed) =
         cluster.retry_on_current_leader("lab", "ada", async |ada| ada.resume("lab", &token, 1).await).await;
     let mut resumed = resumed.unwrap();
-    resumed.ask_for_subscription(0, 1, subscribe(LOG, *seen.last().unwrap()));
+    resumed.send_subscription_frame(0, 1, subscribe(LOG, *seen.last().unwrap()));
     seen.extend(revisions(&resumed.until_live(1).await));
     assert_eq!(seen, posted);
 }

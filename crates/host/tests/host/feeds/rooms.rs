@@ -163,7 +163,7 @@ async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64>
     let mut author = Author::default();
     let mut revisions = Vec::new();
     for sequence in 1..=STEPS {
-        stream.ask_acknowledging(sequence, sequence - 1, author.step(&mut random));
+        stream.send_frame_with_acknowledgement(sequence, sequence - 1, author.step(&mut random));
         let frame = stream.next().await.unwrap();
         assert_eq!(frame.reply_to, sequence);
         assert!(!matches!(frame.body, Some(Body::Status(_))), "{frame:?}");
@@ -173,7 +173,7 @@ async fn act(mut stream: Stream, mut random: impl FnMut(u64) -> u64) -> Vec<u64>
 }
 
 #[tokio::test]
-async fn watcher_sees_a_private_document_in_full_only_once_renamed_to_a_permitted_path() {
+async fn watcher_sees_a_private_document_in_full_only_after_it_is_renamed_to_a_permitted_path() {
     let cluster = Cluster::start(ONE_HOST).await;
     let (_, _, ada) = cluster.with_room("lab", "ada").await;
     let mut session = ada.begin("lab").await.unwrap();

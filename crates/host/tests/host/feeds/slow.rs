@@ -96,7 +96,7 @@ async fn messages_removed_by_retention_are_reported_as_a_gap() {
 
     // A subscriber of the whole room must also get a `Gap` frame for the expired messages.
     let mut reader = ada.begin("lab").await.unwrap();
-    reader.ask_for_subscription(1, 1, super::subscribe(LAB, posted[4]));
+    reader.send_subscription_frame(1, 1, super::subscribe(LAB, posted[4]));
     let frames = [reader.next().await.unwrap(), reader.next().await.unwrap()];
     assert!(matches!(frames[0].body, Some(Body::Subscribed(_))));
     let Some(Body::Gap(gap)) = &frames[1].body else { panic!("{frames:?}") };

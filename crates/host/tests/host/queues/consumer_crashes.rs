@@ -192,7 +192,7 @@ async fn consumer_keeps_deliveries_in_a_resumed_session_but_loses_them_in_a_new_
     ada.wait_for_waiting_receiver_count(0).await;
 
     let mut resumed = ada.resume("lab", &token, 1).await.unwrap();
-    resumed.ask_for_subscription(0, 1, Asked::Subscribe(subscribe(WORKER, 2)));
+    resumed.send_subscription_frame(0, 1, Asked::Subscribe(subscribe(WORKER, 2)));
     assert_eq!(ids(&resumed.held(1).await), [(1, 1)]);
     ada.wait_for_waiting_receiver_count(1).await;
     resumed.reset();

@@ -25,7 +25,7 @@ impl Stream {
         subscription: u64,
         asked: v1::Subscribe,
     ) -> Vec<v1::Delivery> {
-        self.ask_for_subscription(sequence, subscription, Asked::Subscribe(asked));
+        self.send_subscription_frame(sequence, subscription, Asked::Subscribe(asked));
         let frame = self.next().await.unwrap();
         assert_eq!((frame.reply_to, frame.subscription), (sequence, subscription), "{frame:?}");
         assert!(matches!(frame.body, Some(Body::Subscribed(_))), "{frame:?}");
@@ -121,14 +121,14 @@ async fn credit_frame_lets_a_subscription_hold_more_deliveries() {
     assert!(session.begin_consuming(1, 3, subscribe("worker", 1)).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 1).await), [(1, 1)]);
     session.settle(2, JOBS).await;
-    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: 2 }));
+    session.send_subscription_frame(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert_eq!(ids(&session.delivered(3, 2).await), [(2, 1), (3, 1)]);
     session.settle(4, JOBS).await;
     // `Credit` frames for subscription 4 or 0 must not let subscription 3 receive more items.
-    session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 9 }));
-    session.ask_for_subscription(0, 0, Asked::Credit(v1::Credit { events: 9 }));
+    session.send_subscription_frame(0, 4, Asked::Credit(v1::Credit { events: 9 }));
+    session.send_subscription_frame(0, 0, Asked::Credit(v1::Credit { events: 9 }));
     session.settle(5, JOBS).await;
-    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: u32::MAX }));
+    session.send_subscription_frame(0, 3, Asked::Credit(v1::Credit { events: u32::MAX }));
     assert_eq!(session.delivered(3, 7).await.len(), 7);
 }
 
@@ -137,15 +137,15 @@ async fn flow_control_credit_sent_right_after_subscribe_is_not_lost() {
     let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![item("work"); 10])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
-    session.ask_for_subscription(1, 3, Asked::Subscribe(subscribe("worker", 1)));
-    session.ask_for_subscription(0, 3, Asked::Credit(v1::Credit { events: 2 }));
+    session.send_subscription_frame(1, 3, Asked::Subscribe(subscribe("worker", 1)));
+    session.send_subscription_frame(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
     // A gateway that resumes a subscription sends `Subscribe` and `Credit` back to back, with sequence number 0. The
     // host must apply that `Credit` frame as well.
-    session.ask_for_subscription(0, 4, Asked::Subscribe(subscribe("another", 1)));
-    session.ask_for_subscription(0, 4, Asked::Credit(v1::Credit { events: 1 }));
+    session.send_subscription_frame(0, 4, Asked::Subscribe(subscribe("another", 1)));
+    session.send_subscription_frame(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
     assert_eq!(ids(&session.delivered(4, 2).await), [(4, 1), (5, 1)]);
 }
@@ -223,7 +223,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     ada.send(batch(JOBS, vec![item("work"); 5])).await.unwrap();
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("of the session", 1)).await;
-    session.ask_for_subscription(0, 1, Asked::Credit(v1::Credit { events: 1 }));
+    session.send_subscription_frame(0, 1, Asked::Credit(v1::Credit { events: 1 }));
     let of_session = session.delivered(1, 2).await;
     let mut consuming = ada.consume(consume("of the call", 2)).await.unwrap();
     let of_call = consuming.take(2).await;
@@ -238,7 +238,7 @@ async fn consumer_keeps_its_deliveries_across_a_leader_change() {
     // Resume the subscription as a gateway does: resend `Subscribe` with the flow-control credit that the client
     // granted earlier.
     let asked = v1::Subscribe { credit: 1, ..subscribe("of the session", 1) };
-    resumed.ask_for_subscription(0, 1, Asked::Subscribe(asked));
+    resumed.send_subscription_frame(0, 1, Asked::Subscribe(asked));
     assert_eq!(ids(&resumed.held(1).await), ids(&of_session));
     let again = ada.consume(consume("of the call", 2)).await.unwrap();
     assert_eq!(ids(&again.held), ids(&of_call));
@@ -361,7 +361,7 @@ async fn unsubscribed_consumer_leases_no_more_items() {
     let (_cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     let mut session = ada.begin("lab").await.unwrap();
     session.begin_consuming(1, 1, subscribe("worker", 10)).await;
-    session.ask_for_subscription(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
+    session.send_subscription_frame(0, 1, Asked::Unsubscribe(v1::Unsubscribe {}));
     session.settle(2, JOBS).await;
     ada.send(batch(JOBS, vec![item("work")])).await.unwrap();
     assert_eq!(ids(&ada.receive_one_item_as_consumer("another").await), [(1, 1)]);
@@ -420,12 +420,12 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
         (2, subscribe("worker", 1_001), ErrorReason::FieldInvalid),
         (3, subscribe("a/b", 1), ErrorReason::NameInvalid),
     ] {
-        session.ask_for_subscription(sequence, 1, Asked::Subscribe(asked));
+        session.send_subscription_frame(sequence, 1, Asked::Subscribe(asked));
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
     // Sequence number 0 marks a `Subscribe` that a gateway replays. The host answers a replayed `Subscribe` only if it
     // fails.
-    session.ask_for_subscription(0, 1, Asked::Subscribe(missing));
+    session.send_subscription_frame(0, 1, Asked::Subscribe(missing));
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };
     assert_eq!((frame.reply_to, frame.subscription), (0, 1));

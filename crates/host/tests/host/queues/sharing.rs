@@ -54,7 +54,7 @@ async fn unnamed_consumer_keeps_its_deliveries_when_its_stream_resumes() {
     session.begin_consuming(1, 7, subscribe("", 1)).await;
     let taken = session.delivered(7, 1).await;
     let mut resumed = ada.resume("lab", session.token(), 1).await.unwrap();
-    resumed.ask_for_subscription(0, 7, Asked::Subscribe(subscribe("", 1)));
+    resumed.send_subscription_frame(0, 7, Asked::Subscribe(subscribe("", 1)));
     assert_eq!(ids(&resumed.held(7).await), ids(&taken));
 }
 

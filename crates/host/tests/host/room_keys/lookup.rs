@@ -8,28 +8,28 @@ use conclave_proto::v1::{self, ErrorReason};
 use conclave_types::limits::{DEFAULT_INVITE_TTL_MS, MAX_ROOM_KEY_LOOKUPS, SLOTS};
 use tonic::Status;
 
-use super::{id_of, new_invite, new_key, redeem, revoke, with_keys_scope};
+use super::{new_invite, new_key, redeem, revoke, start_cluster_with_keys_caller, verified_key_id};
 use crate::calls::{Caller, reason};
 use crate::cluster::{Cluster, THREE_HOSTS};
 use crate::state::assert_refused;
 
 fn address_of(cluster: &Cluster, key: &str) -> RoomKeyAddress {
-    let id = id_of(cluster, key);
+    let id = verified_key_id(cluster, key);
     RoomKeyAddress { slot: id.room.slot.0.into(), room_number: id.room.number.0, key_number: id.number }
 }
 
-fn in_slot(slot: u32) -> RoomKeyAddress {
+fn key_address_in_slot(slot: u32) -> RoomKeyAddress {
     RoomKeyAddress { slot, room_number: 1, key_number: 1 }
 }
 
 async fn look_up(caller: &Caller, keys: &[RoomKeyAddress]) -> Result<Vec<RoomKeyGrant>, Status> {
     let request = caller.request(LookUpRoomKeysRequest { keys: keys.to_vec() });
-    Ok(caller.room_key_lookups().look_up_room_keys(request).await?.into_inner().keys)
+    Ok(caller.room_key_lookup_client().look_up_room_keys(request).await?.into_inner().keys)
 }
 
 #[tokio::test]
 async fn lookup_follows_keys_through_redemption_expiry_revocation_and_room_deletion() {
-    let (cluster, ada) = with_keys_scope().await;
+    let (cluster, ada) = start_cluster_with_keys_caller().await;
     let gateway = ada.claiming(cluster.claims_with_scopes("gateway", &[]));
     let key = ada.call(v1::CreateRoomKeyRequest { ttl: Some(duration_of_ms(1_000)), ..new_key() }).await.unwrap();
     let invite = ada.call(new_invite()).await.unwrap();
@@ -71,15 +71,15 @@ async fn lookup_follows_keys_through_redemption_expiry_revocation_and_room_delet
 
 #[tokio::test]
 async fn lookup_without_valid_claims_or_with_bad_addresses_is_refused() {
-    let (_cluster, ada) = with_keys_scope().await;
-    let with_other_secret = look_up(&ada.with_secret([0; 32]), &[in_slot(0)]).await;
+    let (_cluster, ada) = start_cluster_with_keys_caller().await;
+    let with_other_secret = look_up(&ada.with_secret([0; 32]), &[key_address_in_slot(0)]).await;
     assert_eq!(reason(&with_other_secret.unwrap_err()), ErrorReason::TokenInvalid);
     for (keys, expected, field) in [
         (vec![], ErrorReason::FieldInvalid, "keys"),
-        (vec![in_slot(0); MAX_ROOM_KEY_LOOKUPS + 1], ErrorReason::TooLarge, "keys"),
-        (vec![in_slot(0), in_slot(u32::from(SLOTS) - 1)], ErrorReason::FieldInvalid, "keys"),
-        (vec![in_slot(SLOTS.into())], ErrorReason::FieldInvalid, "keys.slot"),
-        (vec![in_slot(1 << 16)], ErrorReason::FieldInvalid, "keys.slot"),
+        (vec![key_address_in_slot(0); MAX_ROOM_KEY_LOOKUPS + 1], ErrorReason::TooLarge, "keys"),
+        (vec![key_address_in_slot(0), key_address_in_slot(u32::from(SLOTS) - 1)], ErrorReason::FieldInvalid, "keys"),
+        (vec![key_address_in_slot(SLOTS.into())], ErrorReason::FieldInvalid, "keys.slot"),
+        (vec![key_address_in_slot(1 << 16)], ErrorReason::FieldInvalid, "keys.slot"),
     ] {
         assert_refused(look_up(&ada, &keys).await, expected, "field", field);
     }
@@ -90,5 +90,5 @@ async fn lookup_on_a_follower_is_refused_as_not_leader() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, _) = cluster.with_room("lab", "ada").await;
     let follower = cluster.caller((leader + 1) % 3, "gateway").await;
-    assert_eq!(reason(&look_up(&follower, &[in_slot(0)]).await.unwrap_err()), ErrorReason::NotLeader);
+    assert_eq!(reason(&look_up(&follower, &[key_address_in_slot(0)]).await.unwrap_err()), ErrorReason::NotLeader);
 }

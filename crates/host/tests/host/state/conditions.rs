@@ -7,7 +7,7 @@ use futures::future::join_all;
 use tokio::time::timeout;
 
 use super::requests::{add, condition, delete, get_for_update, put_if, unchanged};
-use super::{StateRequest, assert_refused, keep_only_changes, read, with_lab, write, write_each};
+use super::{StateRequest, assert_refused, read, set_max_stored_changes, with_lab, write, write_each};
 use crate::calls::{Caller, reason};
 use crate::cluster::PATIENCE;
 
@@ -59,9 +59,9 @@ async fn prefix_condition_ignores_other_keys_and_reports_the_first_change_under_
 }
 
 #[tokio::test]
-async fn prefix_condition_holds_from_the_oldest_kept_change_and_is_too_old_before_it() {
+async fn prefix_condition_is_refused_as_too_old_only_if_it_needs_deleted_changes() {
     let (_cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 2).await;
+    set_max_stored_changes(&ada, 2).await;
     let revisions = write_each(&ada, ["other"; 5], "value").await;
     let summarize = async |since| put_if("summary", "done", unchanged("votes/", since)).send(&ada).await;
     assert_refused(summarize(revisions[1]).await, RevisionTooOld, "kept_after_revision", revisions[2]);
@@ -69,7 +69,7 @@ async fn prefix_condition_holds_from_the_oldest_kept_change_and_is_too_old_befor
 }
 
 #[tokio::test]
-async fn concurrent_increments_by_read_for_update_and_conditional_put_all_count() {
+async fn no_increment_is_lost_when_clients_concurrently_read_for_update_and_put_conditionally() {
     const CLIENTS: u64 = 8;
     const INCREMENTS: u64 = 10;
     let (_cluster, ada) = with_lab().await;
@@ -81,7 +81,7 @@ async fn concurrent_increments_by_read_for_update_and_conditional_put_all_count(
     };
     timeout(PATIENCE, join_all((0..CLIENTS).map(client))).await.expect("the clients finish");
     let counter = read(&ada, "counter").await.unwrap();
-    assert_eq!((number_in(&counter), counter.version), (CLIENTS * INCREMENTS, CLIENTS * INCREMENTS + 1));
+    assert_eq!((parse_value_as_number(&counter), counter.version), (CLIENTS * INCREMENTS, CLIENTS * INCREMENTS + 1));
 }
 
 #[tokio::test]
@@ -96,7 +96,7 @@ async fn concurrent_adds_all_succeed_and_each_gets_a_different_sum() {
 async fn increment_counter(caller: &Caller) {
     loop {
         let entry = get_for_update("counter").send(caller).await.unwrap().entry.unwrap();
-        let next = (number_in(&entry) + 1).to_string();
+        let next = (parse_value_as_number(&entry) + 1).to_string();
         match put_if("counter", next, Revision(entry.revision)).send(caller).await {
             Ok(_) => return,
             Err(status) => assert_eq!(reason(&status), ConditionFailed),
@@ -104,6 +104,6 @@ async fn increment_counter(caller: &Caller) {
     }
 }
 
-fn number_in(entry: &v1::Entry) -> u64 {
+fn parse_value_as_number(entry: &v1::Entry) -> u64 {
     std::str::from_utf8(&entry.value).unwrap().parse().unwrap()
 }

@@ -12,7 +12,9 @@ use conclave_proto::v1::{self, ErrorReason};
 
 use super::requests::{add, describe, get, list, put, put_if, unchanged, watch};
 use super::watcher::Watcher;
-use super::{StateRequest, assert_refused, keys_of, kinds_and_keys_of, read, with_lab, with_lab_on, write};
+use super::{
+    StateRequest, assert_refused, keys_of, kinds_and_keys_of, read, start_cluster_with_lab_room, with_lab, write,
+};
 use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, THREE_HOSTS};
 
@@ -105,7 +107,7 @@ async fn add_keeps_the_expiry_time_and_put_replaces_it() {
 
 #[tokio::test]
 async fn entry_read_as_expired_stays_absent_under_a_new_leader_whose_clock_is_behind() {
-    let (mut cluster, ada) = with_lab_on(THREE_HOSTS).await;
+    let (mut cluster, ada) = start_cluster_with_lab_room(THREE_HOSTS).await;
     let (leader, term) = cluster.leader("lab").await;
     let held = write_with_ttl(&ada, "lock", TTL_MS).await;
     cluster.clock(leader).advance(PAST_TTL);

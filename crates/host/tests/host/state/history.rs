@@ -7,13 +7,13 @@ use conclave_types::limits::MAX_ENTRY_BYTES;
 
 use super::requests::{delete, history, history_of_key};
 use super::{
-    StateRequest, assert_refused, change_of, keep_only_changes, kinds_and_keys_of, read, revisions_of, with_lab, write,
-    write_each,
+    StateRequest, assert_refused, change_of, kinds_and_keys_of, read, revisions_of, set_max_stored_changes, with_lab,
+    write, write_each,
 };
 use crate::calls::Caller;
 
 /// Follows the page tokens to the end, and returns the events of each page.
-async fn all_pages(ada: &Caller, mut request: v1::ListEntryChangesRequest) -> Vec<Vec<v1::Event>> {
+async fn list_all_change_pages(ada: &Caller, mut request: v1::ListEntryChangesRequest) -> Vec<Vec<v1::Event>> {
     let mut pages = Vec::new();
     loop {
         let page = request.clone().send(ada).await.unwrap();
@@ -26,7 +26,7 @@ async fn all_pages(ada: &Caller, mut request: v1::ListEntryChangesRequest) -> Ve
 }
 
 #[tokio::test]
-async fn history_of_a_key_has_its_entries_and_participants_but_no_longer_keys() {
+async fn history_of_a_key_has_its_entries_and_writers_and_omits_keys_that_it_is_a_prefix_of() {
     let (cluster, ada) = with_lab().await;
     let bob = ada.claiming(cluster.claims("bob"));
     write(&ada, "phase", "lobby").await;
@@ -43,12 +43,12 @@ async fn history_of_a_key_has_its_entries_and_participants_but_no_longer_keys() 
 }
 
 #[tokio::test]
-async fn pages_of_a_prefix_hold_each_change_after_the_revision_once() {
+async fn paged_history_of_a_prefix_lists_each_change_after_the_start_revision_exactly_once() {
     let (_cluster, ada) = with_lab().await;
     let keys = ["tasks/a", "tasks/b", "phase", "tasks/a", "phase", "phase", "tasks/c"];
     let revisions = write_each(&ada, keys, "value").await;
     let request = v1::ListEntryChangesRequest { after_revision: revisions[0], page_size: 2, ..history("tasks/") };
-    let pages: Vec<_> = all_pages(&ada, request).await.iter().map(|events| revisions_of(events)).collect();
+    let pages: Vec<_> = list_all_change_pages(&ada, request).await.iter().map(|events| revisions_of(events)).collect();
     assert_eq!(pages, [vec![revisions[1], revisions[3]], vec![revisions[6]]]);
 }
 
@@ -59,7 +59,7 @@ async fn overwritten_large_values_are_returned_whole_over_several_pages() {
     for value in &values {
         write(&ada, "image", value.clone()).await;
     }
-    let pages = all_pages(&ada, history_of_key("image")).await;
+    let pages = list_all_change_pages(&ada, history_of_key("image")).await;
     assert!(pages.len() > 1, "1.5 MiB came as one page");
     let listed = pages.iter().flatten().map(|event| &change_of(event).entry.as_ref().unwrap().value);
     assert!(listed.eq(&values), "the history has other values than were written");
@@ -68,7 +68,7 @@ async fn overwritten_large_values_are_returned_whole_over_several_pages() {
 #[tokio::test]
 async fn history_starts_at_the_oldest_kept_change_and_refuses_older_revisions_and_page_tokens() {
     let (_cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 3).await;
+    set_max_stored_changes(&ada, 3).await;
     let revisions = write_each(&ada, ["phase"; 5], "value").await;
     let kept = history("").send(&ada).await.unwrap();
     assert_eq!((revisions_of(&kept.events), kept.kept_after_revision), (revisions[2..].to_vec(), revisions[1]));

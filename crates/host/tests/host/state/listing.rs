@@ -4,7 +4,7 @@ use conclave_proto::v1;
 use conclave_types::limits::MAX_ENTRY_BYTES;
 
 use super::requests::{delete, list, put};
-use super::{StateRequest, keep_only_changes, keys_of, read, with_lab, write, write_each};
+use super::{StateRequest, keys_of, read, set_max_stored_changes, with_lab, write, write_each};
 use crate::calls::Caller;
 
 const TASKS: [&str; 5] = ["tasks/a", "tasks/b", "tasks/c", "tasks/d", "tasks/e"];
@@ -42,9 +42,9 @@ async fn change_under_the_prefix_is_reported_by_all_later_pages() {
 }
 
 #[tokio::test]
-async fn page_reports_a_change_if_the_changes_since_the_previous_page_are_no_longer_kept() {
+async fn page_sets_the_changed_flag_if_the_history_since_the_previous_page_was_trimmed() {
     let (_cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 1).await;
+    set_max_stored_changes(&ada, 1).await;
     write_each(&ada, TASKS, "open").await;
     let first = page_of_two_tasks(&ada, "").await;
     write_each(&ada, ["tasks/a", "phase"], "done").await;

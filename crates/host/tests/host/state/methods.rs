@@ -9,7 +9,7 @@ use conclave_proto::v1::{self, ErrorReason};
 use super::requests::{add, delete, describe, get, history, list, put, request_progress, update_limits, watch};
 use super::watcher::Watcher;
 use super::{
-    StateRequest, assert_refused, keep_only_changes, keys_of, kinds_and_keys_of, read, send_frame,
+    StateRequest, assert_refused, keys_of, kinds_and_keys_of, read, send_frame, set_max_stored_changes,
     wait_for_latest_feature_level, with_lab, write,
 };
 use crate::calls::{Caller, Stream};
@@ -111,7 +111,7 @@ async fn entry_created_again_has_version_one_and_a_higher_revision() {
 #[tokio::test]
 async fn entries_history_limits_and_request_ids_survive_a_power_failure() {
     let (mut cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 3).await;
+    set_max_stored_changes(&ada, 3).await;
     write(&ada, "phase", "lobby").await;
     let lock = v1::PutEntryRequest { ttl: Some(duration_of_ms(3_600_000)), ..put("lock", vec![7; 4_096]) };
     let locked = lock.send(&ada).await.unwrap().revision;

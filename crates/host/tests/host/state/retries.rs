@@ -23,7 +23,7 @@ async fn prepare_writes(ada: &Caller) -> Writes {
 }
 
 /// Removes the previous entries from the responses, and asserts that each response had one.
-fn without_previous((mut put, mut add, mut delete): Responses) -> Responses {
+fn strip_previous_entries((mut put, mut add, mut delete): Responses) -> Responses {
     assert!(put.previous.take().is_some() && add.previous.take().is_some() && delete.previous.take().is_some());
     assert_eq!((add.sum, delete.deleted), (42, true));
     (put, add, delete)
@@ -44,7 +44,7 @@ async fn call_repeated_with_its_request_id_gets_the_first_result_without_the_pre
     let first = send_all().await;
     let later = write_each(&ada, ["phase", "visits", "lock"], "100").await;
 
-    assert_eq!(send_all().await, without_previous(first));
+    assert_eq!(send_all().await, strip_previous_entries(first));
     assert_eq!(describe().send(&ada).await.unwrap().revision, later[2], "a retry changed the room");
 }
 
@@ -66,7 +66,7 @@ async fn resent_frame_gets_the_first_result_without_the_previous_entry() {
         send_frame(&mut resumed, 2, add).await,
         send_frame(&mut resumed, 3, delete).await,
     );
-    assert_eq!(again, without_previous(first));
+    assert_eq!(again, strip_previous_entries(first));
     assert_eq!(describe().send(&ada).await.unwrap().revision, later[2], "a retry changed the room");
 }
 

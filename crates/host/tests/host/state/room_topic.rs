@@ -4,7 +4,9 @@ use conclave_proto::v1::entry_change::Kind::Written;
 use conclave_proto::v1::{self, Topic};
 
 use super::watcher::Watcher;
-use super::{LAB, caller_limited_to, keep_only_changes, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+use super::{
+    LAB, caller_limited_to, kinds_and_keys_of, revisions_of, set_max_stored_changes, with_lab, write, write_each,
+};
 use crate::calls::Caller;
 
 async fn post_message(ada: &Caller) -> u64 {
@@ -27,8 +29,8 @@ async fn write_and_post_twice(ada: &Caller) -> [u64; 4] {
 async fn stored_and_live_changes_are_merged_with_messages_in_revision_order() {
     let (_cluster, ada) = with_lab().await;
     let stored = write_and_post_twice(&ada).await;
-    let mut both = Watcher::open_room(&ada, &[Topic::State, Topic::Messages], 0).await;
-    let mut only_messages = Watcher::open_room(&ada, &[Topic::Messages], 0).await;
+    let mut both = Watcher::watch_room_topics(&ada, &[Topic::State, Topic::Messages], 0).await;
+    let mut only_messages = Watcher::watch_room_topics(&ada, &[Topic::Messages], 0).await;
     assert_eq!(revisions_of(&both.events(4).await), stored);
     assert_eq!(revisions_of(&only_messages.events(2).await), [stored[1], stored[3]]);
     assert_eq!([both.live().await, only_messages.live().await], [stored[3]; 2]);
@@ -46,7 +48,8 @@ async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
     let allowed = [(Written, "config/theme"), (Written, "phase")];
     write_each(&ada, keys, "stored").await;
     // A watch that names no topic gets all topics that the token allows.
-    let mut watchers = [Watcher::open_room(&bob, &[Topic::State], 0).await, Watcher::open_room(&bob, &[], 0).await];
+    let mut watchers =
+        [Watcher::watch_room_topics(&bob, &[Topic::State], 0).await, Watcher::watch_room_topics(&bob, &[], 0).await];
     for watcher in &mut watchers {
         assert_eq!(kinds_and_keys_of(&watcher.events(2).await), allowed);
         watcher.live().await;
@@ -58,11 +61,11 @@ async fn room_watcher_gets_only_the_changes_of_keys_that_its_token_allows() {
 }
 
 #[tokio::test]
-async fn room_watch_from_before_the_kept_changes_gets_a_gap_and_then_the_kept_changes() {
+async fn watch_from_a_trimmed_revision_gets_a_gap_and_then_the_changes_that_are_still_stored() {
     let (_cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 2).await;
+    set_max_stored_changes(&ada, 2).await;
     let revisions = write_each(&ada, ["phase"; 5], "value").await;
-    let mut watcher = Watcher::open_room(&ada, &[Topic::State], revisions[0]).await;
+    let mut watcher = Watcher::watch_room_topics(&ada, &[Topic::State], revisions[0]).await;
     let gap = watcher.gap().await;
     assert_eq!((gap.from_revision, gap.to_revision), (revisions[0], revisions[2]));
     assert_eq!(revisions_of(&watcher.events(2).await), revisions[3..]);

@@ -59,7 +59,7 @@ async fn writable_prefix_allows_no_key_or_prefix_outside_it() {
 }
 
 #[tokio::test]
-async fn exact_key_allows_that_key_but_not_the_prefix_of_the_same_text() {
+async fn scope_for_one_exact_key_does_not_allow_using_that_key_as_a_prefix() {
     let (cluster, _) = with_lab().await;
     let bob = caller_limited_to(&cluster, &["phase"], &[]).await;
     let revision = write(&bob, "phase", "lobby").await;

@@ -6,14 +6,16 @@ use conclave_proto::v1::watch_entries_response::Body;
 
 use super::requests::{delete, watch, watch_key};
 use super::watcher::Watcher;
-use super::{StateRequest, keep_only_changes, keys_of, kinds_and_keys_of, revisions_of, with_lab, write, write_each};
+use super::{
+    StateRequest, keys_of, kinds_and_keys_of, revisions_of, set_max_stored_changes, with_lab, write, write_each,
+};
 
 /// Number and size of values that together exceed the host's buffer of recent events plus all transport buffers.
 const MANY: usize = 200;
 const VALUE_BYTES: usize = 64 << 10;
 
 #[tokio::test]
-async fn watch_of_a_key_starts_with_a_snapshot_that_lacks_longer_keys() {
+async fn snapshot_of_a_watched_key_omits_keys_that_it_is_a_prefix_of() {
     let (_cluster, ada) = with_lab().await;
     let revisions = write_each(&ada, ["phase", "phase/next"], "value").await;
     for (key, expected) in [("phase", vec!["phase"]), ("absent", vec![])] {
@@ -40,7 +42,7 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
     delete("files/198").send(&ada).await.unwrap();
     let last_write = write(&ada, "files/200", "created").await;
 
-    let entries = watcher.complete_snapshot(revision, first).await;
+    let entries = watcher.read_rest_of_snapshot(revision, first).await;
     assert_eq!(keys_of(&entries), keys);
     assert_eq!(entries.iter().map(|entry| entry.revision).collect::<Vec<_>>(), revisions);
     let changes = watcher.events(3).await;
@@ -51,7 +53,7 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
 #[tokio::test]
 async fn watcher_becomes_live_although_the_room_drops_the_changes_made_during_its_snapshot() {
     let (cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 2).await;
+    set_max_stored_changes(&ada, 2).await;
     write_each(&ada, (0..MANY).map(|number| format!("files/{number:03}")), vec![b'v'; VALUE_BYTES]).await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut watcher = Watcher::open(&bob, watch("files/", 0)).await.unwrap();
@@ -60,15 +62,15 @@ async fn watcher_becomes_live_although_the_room_drops_the_changes_made_during_it
     let watched = write(&ada, "files/000", "replaced").await;
     let others = write_each(&ada, ["other"; 5], "value").await;
 
-    watcher.complete_snapshot(revision, first).await;
+    watcher.read_rest_of_snapshot(revision, first).await;
     assert_eq!(revisions_of(&watcher.batch().await), [watched]);
     assert_eq!(watcher.live().await, others[4]);
 }
 
 #[tokio::test]
-async fn watch_from_before_the_kept_changes_gets_a_gap_and_a_snapshot_even_if_resumed_between_parts() {
+async fn watch_from_a_too_old_revision_gets_a_gap_and_a_snapshot_even_if_resumed_mid_snapshot() {
     let (_cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 2).await;
+    set_max_stored_changes(&ada, 2).await;
     let keys = ["a", "b", "c", "d", "e"];
     let revisions = write_each(&ada, keys, vec![b'v'; VALUE_BYTES]).await;
     let mut interrupted = Watcher::open(&ada, watch("", revisions[1])).await.unwrap();
@@ -87,7 +89,7 @@ async fn watch_from_before_the_kept_changes_gets_a_gap_and_a_snapshot_even_if_re
 }
 
 #[tokio::test]
-async fn slow_watcher_gets_every_change_once_without_a_snapshot_while_the_room_keeps_them() {
+async fn slow_watcher_gets_each_change_once_and_no_snapshot_if_the_changes_are_still_stored() {
     let (cluster, ada) = with_lab().await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
@@ -100,7 +102,7 @@ async fn slow_watcher_gets_every_change_once_without_a_snapshot_while_the_room_k
 #[tokio::test]
 async fn slow_watcher_gets_a_gap_and_a_snapshot_once_its_next_change_is_no_longer_kept() {
     let (cluster, ada) = with_lab().await;
-    keep_only_changes(&ada, 2).await;
+    set_max_stored_changes(&ada, 2).await;
     let bob = cluster.caller_at_leader("lab", "bob").await;
     let mut slow = Watcher::open_live(&bob, watch_key("image", 0)).await;
     let revisions = write_each(&ada, ["image"; MANY], vec![b'v'; VALUE_BYTES]).await;

@@ -34,7 +34,7 @@ impl Watcher {
     }
 
     /// Watches topics of the whole room.
-    pub async fn open_room(caller: &Caller, topics: &[v1::Topic], after_revision: u64) -> Watcher {
+    pub async fn watch_room_topics(caller: &Caller, topics: &[v1::Topic], after_revision: u64) -> Watcher {
         let topics = topics.iter().map(|topic| (*topic).into()).collect();
         let request = v1::WatchRoomRequest { name: LAB.into(), after_revision, topics };
         let stream = caller.rooms().watch_room(caller.request(request)).await.unwrap().into_inner();
@@ -96,11 +96,11 @@ impl Watcher {
     /// Reads a whole snapshot, and returns its revision and entries.
     pub async fn snapshot(&mut self) -> (u64, Vec<v1::Entry>) {
         let (revision, first) = self.snapshot_part().await;
-        (revision, self.complete_snapshot(revision, first).await)
+        (revision, self.read_rest_of_snapshot(revision, first).await)
     }
 
     /// Reads the remaining parts of a snapshot whose first part is `first`, and returns the entries of all parts.
-    pub async fn complete_snapshot(&mut self, revision: u64, first: v1::EntrySnapshot) -> Vec<v1::Entry> {
+    pub async fn read_rest_of_snapshot(&mut self, revision: u64, first: v1::EntrySnapshot) -> Vec<v1::Entry> {
         let v1::EntrySnapshot { mut entries, mut part, mut more } = first;
         assert_eq!(part, 0);
         while more {

@@ -72,7 +72,7 @@ async fn watch_ends_when_its_room_is_deleted() {
 }
 
 #[tokio::test]
-async fn subscribed_session_gets_its_own_change_and_its_progress_before_the_replies() {
+async fn subscribed_session_gets_change_and_progress_events_before_the_replies_to_their_requests() {
     let (_cluster, ada) = with_lab().await;
     let mut session = ada.begin("lab").await.unwrap();
     let subscribe = v1::Subscribe {
@@ -81,7 +81,7 @@ async fn subscribed_session_gets_its_own_change_and_its_progress_before_the_repl
         progress: true,
         ..Default::default()
     };
-    session.ask_for_subscription(1, 1, Asked::Subscribe(subscribe));
+    session.send_subscription_frame(1, 1, Asked::Subscribe(subscribe));
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(matches!(next_events(&mut session).await[0].kind, Some(Kind::EntrySnapshot(_))));
     assert!(matches!(session.reply(0).await, Body::Live(_)));

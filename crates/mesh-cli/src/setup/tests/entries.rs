@@ -16,7 +16,7 @@ fn with_options(home: &Home, editor: &str, options: Options) -> Request {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn each_editor_gets_the_bridge_in_its_own_file_with_its_hold_and_time_limit() {
+fn each_editors_config_file_gets_the_bridge_command_with_that_editors_timeouts() {
     let shared = "/mcpServers/mesh-shop-backend";
     let codex = json!({"tool_timeout_sec": 3600, "env_vars": ["CONCLAVE_MESH_KEY"]});
     for (editor, file, pointer, hold, mut expected) in [
@@ -39,7 +39,7 @@ fn each_editor_gets_the_bridge_in_its_own_file_with_its_hold_and_time_limit() {
 }
 
 #[test]
-fn http_entries_name_the_address_and_only_the_variable_of_the_key() {
+fn http_entries_contain_the_url_and_an_environment_variable_instead_of_the_key() {
     let url = |hold: u32| format!("{ADDRESS}/mcp?mesh=shop&agent=backend&hold={hold}");
     let headers = json!({"Authorization": "Bearer ${env:CONCLAVE_MESH_KEY}"});
     let options = Options { http: true, ..Options::default() };
@@ -77,7 +77,7 @@ fn shell_gets_the_right_words_from_helper_and_hook_if_the_path_has_spaces_and_qu
 }
 
 #[test]
-fn approve_allows_every_tool_but_take_over() {
+fn approve_flag_auto_approves_every_tool_except_the_take_over_tool() {
     let home = Home::new();
     let options = Options { approve: true, ..Options::default() };
     with_options(&home, "claude-code", options);
@@ -109,7 +109,7 @@ fn entry_for_an_https_address_names_the_ca_file() {
 #[test]
 fn only_the_agents_own_workspace_gets_instructions() {
     let home = Home::new();
-    let own = home.own_request("codex", "tester");
+    let own = home.request_for_agent_workspace("codex", "tester");
     home.install(&own).unwrap();
     home.install(&home.request("codex")).unwrap();
     for name in ["AGENTS.md", "CLAUDE.md"] {
@@ -126,12 +126,12 @@ fn only_the_agents_own_workspace_gets_instructions() {
 fn workspace_of_another_agent_is_refused() {
     let home = Home::new();
     home.install(&home.request("cursor")).unwrap();
-    let other = Request { folder: home.project.clone(), ..home.own_request("codex", "tester") };
+    let other = Request { folder: home.project.clone(), ..home.request_for_agent_workspace("codex", "tester") };
     assert!(home.install(&other).unwrap_err().to_string().contains("is the workspace of shop/backend"));
 }
 
 #[test]
-fn plan_writes_nothing_and_tells_whether_it_only_adds_to_the_workspace() {
+fn planning_writes_no_file_and_reports_whether_setup_would_only_add_to_the_workspace() {
     let home = Home::new();
     super::write(&home.file(&home.request("cursor")), "{}");
     let before = home.snapshot();

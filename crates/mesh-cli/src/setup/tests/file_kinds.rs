@@ -68,7 +68,7 @@ fn for_each_sample(check: impl Fn(&Home, &Request, &str, &str)) {
 
 /// Parses an editor's configuration file, and removes the server entry that `setup` writes. Also removes the list of
 /// servers if it is then empty.
-fn other_values(request: &Request, text: &str) -> serde_json::Map<String, serde_json::Value> {
+fn values_without_our_entry(request: &Request, text: &str) -> serde_json::Map<String, serde_json::Value> {
     let mut document = request.editor.format.read(text).unwrap().as_object().cloned().unwrap_or_default();
     if let Some(servers) = document.get_mut(request.editor.servers_key).and_then(|value| value.as_object_mut()) {
         servers.remove(&request.editor.entry_name(&request.slot));
@@ -80,7 +80,7 @@ fn other_values(request: &Request, text: &str) -> serde_json::Map<String, serde_
 }
 
 #[test]
-fn setup_keeps_the_rest_of_the_file_changes_nothing_twice_and_is_removed_byte_for_byte() {
+fn setup_preserves_other_content_is_idempotent_and_remove_restores_the_exact_bytes() {
     for_each_sample(|home, request, original, case| {
         let before = home.snapshot();
         let file = home.file(request);
@@ -90,7 +90,7 @@ fn setup_keeps_the_rest_of_the_file_changes_nothing_twice_and_is_removed_byte_fo
         let shows_foreign = diff.lines().any(|line| line.starts_with('-') && line.contains("foreign"));
         assert_eq!(shows_foreign, original.contains("foreign"), "{case}: {diff}");
         assert_eq!(home.entry(request).unwrap()["command"].as_str(), home.program.path.to_str(), "{case}");
-        assert_eq!(other_values(request, &text), other_values(request, original), "{case}");
+        assert_eq!(values_without_our_entry(request, &text), values_without_our_entry(request, original), "{case}");
         assert_eq!(text.matches("keep").count(), original.matches("keep").count(), "{case}: {text}");
         assert_eq!(text.starts_with('\u{feff}'), original.starts_with('\u{feff}'), "{case}");
         if case.ends_with("CRLF") {
@@ -119,7 +119,7 @@ fn remove_after_an_edit_by_the_user_takes_out_only_our_entry() {
         let text = read(&file);
         let old_entry = &request.editor.format.read(original).unwrap()[request.editor.servers_key];
         assert_eq!(home.entry(request).as_ref(), old_entry.get(request.editor.entry_name(&request.slot)), "{case}");
-        assert_eq!(other_values(request, &text), other_values(request, original), "{case}");
+        assert_eq!(values_without_our_entry(request, &text), values_without_our_entry(request, original), "{case}");
         assert_eq!(text.matches("keep").count(), original.matches("keep").count() + 1, "{case}: {text}");
         assert!(!file.with_added_extension("before-conclave").exists(), "{case}");
     });
@@ -167,7 +167,7 @@ fn read_only_file_is_left_alone() {
 
 #[cfg(unix)]
 #[test]
-fn symbolic_link_and_mode_stay_and_the_copy_has_the_same_mode() {
+fn setup_keeps_a_symbolic_link_and_the_file_mode_and_gives_the_backup_that_mode() {
     use std::os::unix::fs::{PermissionsExt, symlink};
 
     let home = Home::new();

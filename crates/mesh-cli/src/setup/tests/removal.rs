@@ -16,16 +16,17 @@ fn remove_deletes_the_files_and_folders_that_setup_created_for_all_editors() {
     let home = Home::new();
     let before = home.snapshot();
     for editor in &EDITORS {
-        home.install(&Request { options: ALL_OPTIONS, ..home.own_request(editor.name, "backend") }).unwrap();
+        home.install(&Request { options: ALL_OPTIONS, ..home.request_for_agent_workspace(editor.name, "backend") })
+            .unwrap();
     }
-    let folder = home.own_request("codex", "backend").folder;
+    let folder = home.request_for_agent_workspace("codex", "backend").folder;
     Home::commit(parts::uninstall(&home.machine, &folder, None)).unwrap();
     assert_eq!(home.snapshot(), before);
     assert_eq!(Home::commit(parts::uninstall(&home.machine, &folder, None)).unwrap(), "");
 }
 
 #[test]
-fn removing_one_editor_keeps_the_other_and_makes_it_the_last() {
+fn removing_one_of_two_editors_makes_the_other_the_workspaces_editor() {
     let home = Home::new();
     let [cursor, codex] = ["cursor", "codex"].map(|editor| home.request(editor));
     home.install(&cursor).unwrap();
@@ -36,10 +37,10 @@ fn removing_one_editor_keeps_the_other_and_makes_it_the_last() {
 }
 
 #[test]
-fn file_that_two_agents_share_is_restored_in_either_order() {
+fn file_shared_by_two_agents_is_restored_whichever_agent_is_removed_first() {
     for order in [[0, 1], [1, 0]] {
         let home = Home::new();
-        let requests = ["backend", "tester"].map(|agent| home.own_request("cline", agent));
+        let requests = ["backend", "tester"].map(|agent| home.request_for_agent_workspace("cline", agent));
         write(&home.file(&requests[0]), "{ \"mcpServers\": {   } } // mine");
         let before = home.snapshot();
         for request in &requests {
@@ -54,7 +55,7 @@ fn file_that_two_agents_share_is_restored_in_either_order() {
 }
 
 #[test]
-fn file_is_restored_after_setup_with_other_options() {
+fn remove_restores_the_original_files_after_two_setups_with_different_options() {
     let home = Home::new();
     let request = home.request("claude-code");
     write(&home.file(&request), "{ }");
@@ -67,7 +68,7 @@ fn file_is_restored_after_setup_with_other_options() {
 }
 
 #[test]
-fn rules_and_hooks_of_the_user_stay_in_edited_settings() {
+fn remove_keeps_the_users_own_rules_in_settings_that_were_edited_after_setup() {
     let home = Home::new();
     let settings = home.project.join(".claude/settings.json");
     write(&settings, "{\n  \"permissions\": {\"allow\": [\"Read\", \"mcp__mesh__meshcode_wait\"]}\n}\n");
@@ -80,9 +81,9 @@ fn rules_and_hooks_of_the_user_stay_in_edited_settings() {
 }
 
 #[test]
-fn what_the_user_added_to_a_new_workspace_stays() {
+fn removal_keeps_the_users_additions_to_files_that_setup_created() {
     let home = Home::new();
-    let request = home.own_request("codex", "backend");
+    let request = home.request_for_agent_workspace("codex", "backend");
     home.install(&request).unwrap();
     let instructions = request.folder.join("AGENTS.md");
     write(&instructions, read(&instructions) + "Write tests.\n");
@@ -112,7 +113,7 @@ fn adjusted_entry_is_removed_but_another_server_of_the_same_name_stays() {
 }
 
 #[test]
-fn existing_copy_is_not_overwritten_and_a_lost_copy_does_not_stop_remove() {
+fn setup_keeps_an_existing_backup_file_and_remove_works_if_its_own_backup_is_lost() {
     let home = Home::new();
     let request = home.request("cursor");
     let file = home.file(&request);
@@ -126,10 +127,10 @@ fn existing_copy_is_not_overwritten_and_a_lost_copy_does_not_stop_remove() {
 }
 
 #[test]
-fn deleted_workspace_is_made_anew_and_can_still_be_removed() {
+fn setup_recreates_a_deleted_workspace_and_removal_works_without_the_workspace() {
     let home = Home::new();
     let before = home.snapshot();
-    let request = home.own_request("claude-code", "backend");
+    let request = home.request_for_agent_workspace("claude-code", "backend");
     home.install(&request).unwrap();
     let installed = home.snapshot();
     fs::remove_dir_all(&request.folder).unwrap();
@@ -141,7 +142,7 @@ fn deleted_workspace_is_made_anew_and_can_still_be_removed() {
 }
 
 #[test]
-fn failed_write_takes_the_earlier_writes_back() {
+fn failed_file_write_rolls_back_the_earlier_writes() {
     let home = Home::new();
     let request = home.request("vscode");
     let plan = parts::install(&home.machine, &home.program, &request);

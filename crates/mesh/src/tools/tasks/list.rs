@@ -3,7 +3,7 @@
 use futures::future::try_join_all;
 use serde_json::json;
 
-use super::store::{close_exhausted, closed_prefix, load, show};
+use super::store::{close_tasks_out_of_attempts, closed_task_key_prefix, load, show};
 use crate::error::Result;
 use crate::meshwork::Meshwork;
 use crate::names::shorten;
@@ -32,11 +32,11 @@ pub(crate) async fn list(meshwork: &Meshwork, you: Option<&str>, arguments: &Arg
         let is_mine = task.assignee.as_deref() == you || (state != Open && task.holder.as_deref() == you);
         states.contains(&state) && (is_mine || !arguments.is_true("mine"))
     };
-    close_exhausted(meshwork).await?;
+    close_tasks_out_of_attempts(meshwork).await?;
     let mut ids: Vec<String> =
         meshwork.read(|board| board.tasks_by_urgency(wanted).into_iter().map(str::to_owned).collect());
     for state in [Done, Failed].into_iter().filter(|state| states.contains(state)) {
-        for entry in meshwork.room.list(&closed_prefix(state), false, MAX_SCANNED).await? {
+        for entry in meshwork.room.list(&closed_task_key_prefix(state), false, MAX_SCANNED).await? {
             let is_wanted = Stored::decode(&entry).is_some_and(|task| wanted(&task.value, state));
             let id = entry
                 .key

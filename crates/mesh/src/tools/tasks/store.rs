@@ -25,7 +25,7 @@ const CLOSINGS_PER_CALL: usize = 20;
 /// Reads a task from the room. Also waits until the gateway's in-memory copy of the board has reached the task's
 /// revision.
 pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<Task>>> {
-    if !crate::names::is_valid(id) {
+    if !crate::names::is_valid_name(id) {
         return Ok(None);
     }
     let Some(task) = meshwork.room.get::<Task>(&key::task(id)).await? else { return Ok(None) };
@@ -65,14 +65,14 @@ pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     }
     let number = id.trim_start_matches('t').parse().unwrap_or(0);
     let ttl = (number + KEPT_TASKS <= board.counter(COUNTER)).then_some(OLD_TASK_TTL);
-    transaction.put_for(&key::task(id), task, ttl);
-    transaction.put_for(&closed_key(assignment.state, number), assignment, ttl);
+    transaction.put_with_ttl(&key::task(id), task, ttl);
+    transaction.put_with_ttl(&closed_key(assignment.state, number), assignment, ttl);
     transaction.delete(&key::assignment(id));
 }
 
 /// Makes space for the new task `number`: adds the deletion of task `number - KEPT_TASKS` to the transaction, if that
 /// old task is closed.
-pub(super) fn forget_oldest(board: &Board, number: u64, transaction: &mut Transaction) {
+pub(super) fn delete_oldest_task_if_closed(board: &Board, number: u64, transaction: &mut Transaction) {
     let oldest = number.saturating_sub(KEPT_TASKS);
     if oldest > 0 && !board.assignments.contains_key(&format!("t{oldest}")) {
         transaction.delete(&key::task(format!("t{oldest}")));
@@ -84,15 +84,15 @@ pub(super) fn forget_oldest(board: &Board, number: u64, transaction: &mut Transa
 /// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the task number is
 /// inverted to put the newest task first.
 fn closed_key(state: TaskState, number: u64) -> String {
-    format!("{}{}/t{number}", closed_prefix(state), u64::MAX - number)
+    format!("{}{}/t{number}", closed_task_key_prefix(state), u64::MAX - number)
 }
 
-pub(super) fn closed_prefix(state: TaskState) -> String {
+pub(super) fn closed_task_key_prefix(state: TaskState) -> String {
     key::closed(if state == TaskState::Done { "done/" } else { "failed/" })
 }
 
 /// Closes tasks as failed if they were claimed the maximum number of times and the last claim ended without a result.
-pub(super) async fn close_exhausted(meshwork: &Meshwork) -> Result<()> {
+pub(super) async fn close_tasks_out_of_attempts(meshwork: &Meshwork) -> Result<()> {
     let ids: Vec<String> = meshwork.read(|board| {
         let failed = board.tasks_by_urgency(|_, state| state == TaskState::Failed);
         failed.into_iter().take(CLOSINGS_PER_CALL).map(str::to_owned).collect()
@@ -141,10 +141,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_task_deletes_the_oldest_one_only_if_that_is_closed() {
+    fn adding_a_task_beyond_the_limit_deletes_the_oldest_task_only_if_it_is_closed() {
         let deletions = |board: &Board, number| {
             let mut transaction = Transaction::default();
-            forget_oldest(board, number, &mut transaction);
+            delete_oldest_task_if_closed(board, number, &mut transaction);
             transaction.write_count()
         };
         let mut board = Board::default();

@@ -36,7 +36,7 @@ fn staying<'a>(input: &'a MoveInput, holders: &[NodeUuid]) -> Vec<&'a PlanNode> 
     input.nodes.iter().filter(|node| node.state != NodeState::Leaving && holders.contains(&node.node)).collect()
 }
 
-fn pairs_in_one_zone(input: &MoveInput, holders: &[NodeUuid]) -> usize {
+fn count_replica_pairs_sharing_zone(input: &MoveInput, holders: &[NodeUuid]) -> usize {
     let nodes = staying(input, holders);
     (0..nodes.len()).map(|index| nodes[..index].iter().filter(|other| other.zone == nodes[index].zone).count()).sum()
 }
@@ -49,7 +49,7 @@ fn potential(input: &MoveInput) -> [usize; 4] {
     [
         shards().map(|holders| holders.len() - staying(input, holders).len()).sum(),
         shards().map(|holders| holders.len().abs_diff(input.replication)).sum(),
-        shards().map(|holders| pairs_in_one_zone(input, holders)).sum(),
+        shards().map(|holders| count_replica_pairs_sharing_zone(input, holders)).sum(),
         up_nodes(input).map(|node| held_by(input, node.node).pow(2) * 6 / usize::from(node.weight)).sum(),
     ]
 }
@@ -64,7 +64,7 @@ fn possible_moves(input: &MoveInput, from: NodeUuid, to: NodeUuid) -> impl Itera
     let movable = input.shards.iter().filter(move |holders| holders.contains(&from) && !holders.contains(&to));
     movable.map(move |holders| {
         let after: Vec<_> = holders.iter().map(|node| if *node == from { to } else { *node }).collect();
-        (pairs_in_one_zone(input, holders), pairs_in_one_zone(input, &after))
+        (count_replica_pairs_sharing_zone(input, holders), count_replica_pairs_sharing_zone(input, &after))
     })
 }
 
@@ -96,7 +96,7 @@ proptest! {
     }
 
     #[test]
-    fn moves_end_and_only_zones_keep_nodes_unbalanced(mut input in any_cluster()) {
+    fn planning_terminates_and_any_remaining_imbalance_is_due_to_zone_constraints(mut input in any_cluster()) {
         settle(&mut input);
         let size = |node: &PlanNode| (held_by(&input, node.node), usize::from(node.weight));
         let replicas: usize = up_nodes(&input).map(|node| size(node).0).sum();
@@ -115,7 +115,7 @@ proptest! {
     }
 
     #[test]
-    fn each_first_move_alone_lowers_the_potential(input in any_cluster()) {
+    fn first_planned_move_of_any_shard_improves_the_placement_without_the_other_moves(input in any_cluster()) {
         let before = potential(&input);
         // Check only the last six moves of the plan. They are the most likely to be useful only after earlier moves.
         for planned in first_move_of_each_shard(&input).iter().rev().take(6) {
@@ -126,7 +126,7 @@ proptest! {
     }
 
     #[test]
-    fn any_selection_of_first_moves_lowers_the_potential(
+    fn any_subset_of_the_first_moves_of_the_shards_improves_the_placement(
         mut input in any_cluster(),
         masks in prop::collection::vec(any::<u32>(), 8),
         stuck in any::<u32>(),

@@ -19,19 +19,19 @@ pub(super) fn fields(out: &mut Vec<u8>, commit: &Commit) {
 
 fn condition(out: &mut Vec<u8>, condition: &CommitCondition) {
     match condition {
-        CommitCondition::Entry { key, revision } => name_and_revision(out, 1, key.as_bytes(), *revision),
-        CommitCondition::Unchanged { prefix, since } => name_and_revision(out, 2, prefix.as_bytes(), *since),
+        CommitCondition::Entry { key, revision } => encode_name_and_revision(out, 1, key.as_bytes(), *revision),
+        CommitCondition::Unchanged { prefix, since } => encode_name_and_revision(out, 2, prefix.as_bytes(), *since),
         CommitCondition::Delivery { queue, delivery } => nested(out, 3, 0, |out| {
             bytes(out, 1, queue.as_bytes());
             uint(out, 2, delivery.item);
             uint(out, 3, delivery.attempt.into());
         }),
-        CommitCondition::Document { path, revision } => name_and_revision(out, 4, path.as_bytes(), *revision),
+        CommitCondition::Document { path, revision } => encode_name_and_revision(out, 4, path.as_bytes(), *revision),
         CommitCondition::Etag(etag) => encode_optional_uint(out, 5, Some(*etag)),
     }
 }
 
-fn name_and_revision(out: &mut Vec<u8>, field: u32, name: &[u8], revision: Revision) {
+fn encode_name_and_revision(out: &mut Vec<u8>, field: u32, name: &[u8], revision: Revision) {
     nested(out, field, 0, |out| {
         bytes(out, 1, name);
         uint(out, 2, revision.0);

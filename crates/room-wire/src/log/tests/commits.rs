@@ -84,7 +84,7 @@ fn encoding_of_a_commit_is_stable() {
 }
 
 #[test]
-fn generated_types_read_each_part_of_a_commit_from_the_field_that_the_encoder_wrote() {
+fn encoded_commit_decodes_correctly_with_the_generated_protobuf_types() {
     let generated = |command| wire::Batch::decode(encode_batch(STAMP, &[command])).expect("a batch").commands.remove(0);
     let Some(wire::command::Operation::Commit(commit)) = generated(commit_with_every_condition()).operation else {
         panic!("not a commit");
@@ -104,7 +104,7 @@ fn generated_types_read_each_part_of_a_commit_from_the_field_that_the_encoder_wr
 
 proptest! {
     #[test]
-    fn commit_decodes_only_if_commits_allow_its_write(write in operation_other_than_commit()) {
+    fn commit_fails_to_decode_if_it_contains_an_operation_that_commits_do_not_allow(write in operation_other_than_commit()) {
         let (is_allowed, commands) = (Commit::allows(&write), vec![commit_command(Vec::new(), vec![post(), write])]);
         let decoded = decode_batch(encode_batch(STAMP, &commands));
         if is_allowed {
@@ -128,7 +128,7 @@ fn commit_inside_a_commit_is_refused_at_any_depth() {
 }
 
 #[test]
-fn write_of_a_commit_with_an_origin_or_without_exactly_one_operation_is_refused() {
+fn commit_write_is_malformed_if_it_has_an_origin_field_or_not_exactly_one_operation() {
     for write in [String::new(), format!("{POST}{POST}"), format!("0a00{POST}"), format!("{POST}0a00")] {
         assert!(is_malformed(&decode_commit(&field(WRITE, &bytes_from_hex(&write)))), "{write}");
     }
@@ -136,7 +136,7 @@ fn write_of_a_commit_with_an_origin_or_without_exactly_one_operation_is_refused(
 
 /// A replica that skipped an unknown condition or field would apply a commit that other replicas refuse.
 #[test]
-fn commit_with_an_unknown_field_condition_or_write_is_refused() {
+fn commit_fails_to_decode_if_a_field_or_a_condition_or_a_write_is_unknown() {
     let unknown = |message, field| Err(DecodeBatchError::UnknownField { message, field });
     assert_eq!(decode_commit(&field(6, &[])), unknown("CommitOperation", 6));
     assert_eq!(decode_commit(&field(CONDITION, &field(6, &[]))), unknown("CommitCondition", 6));

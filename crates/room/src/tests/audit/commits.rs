@@ -5,7 +5,7 @@ use conclave_types::Revision;
 
 use crate::CommitSpan;
 use crate::codec::Record;
-use crate::commit::spans::{SpanRecord, SpanSummary};
+use crate::commit::spans::{CommitSpanRecord, SpanSummary};
 use crate::keys::{Keys, Tag};
 
 #[derive(Default)]
@@ -22,7 +22,7 @@ impl CommitTables {
         if tag == Tag::CommitSummary as u8 {
             self.summary = SpanSummary::decode(value).unwrap();
         } else {
-            let first = SpanRecord::decode(value).unwrap().first;
+            let first = CommitSpanRecord::decode(value).unwrap().first;
             self.spans.push(CommitSpan { first, last: Keys::parse_trailing_revision(key).unwrap() });
         }
     }

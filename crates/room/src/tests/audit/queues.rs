@@ -186,7 +186,7 @@ impl QueueTables {
         for (number, item) in &self.items {
             let Some(group) = &item.group else { continue };
             assert_eq!(item.dead, None, "a dead letter waits for nobody");
-            match heads.entry(keys.item_group(room, queue, group)) {
+            match heads.entry(keys.item_group_key(room, queue, group)) {
                 Entry::Vacant(first) => {
                     first.insert(*number);
                 }

@@ -67,13 +67,13 @@ fn prefix_condition_fails_if_an_entry_under_the_prefix_was_written_deleted_or_ha
 fn prefix_condition_fails_for_a_revision_in_the_future_or_before_the_stored_changes() {
     let mut shard = prepared_room();
     assert_fails(&mut shard, unchanged("a", PREPARED + 1), Refusal::RevisionAhead { revision: Revision(PREPARED) });
-    shard.run(limit_changes(1));
+    shard.run(limit_kept_changes(1));
     assert_fails(&mut shard, unchanged("a", 3), Refusal::RevisionTooOld { kept_after: Revision(4) });
     assert_holds(&mut shard, unchanged("a", 4));
 }
 
 #[test]
-fn delivery_condition_holds_for_a_delivery_in_flight_and_leaves_its_lease() {
+fn delivery_condition_holds_for_a_delivery_in_flight_and_does_not_end_its_lease() {
     let mut shard = prepared_room();
     assert_holds(&mut shard, in_flight("jobs", 1, 1));
     assert_holds(&mut shard, in_flight("jobs", 4, 1));
@@ -158,7 +158,7 @@ fn of_two_commits_with_the_same_condition_in_one_log_entry_only_the_first_succee
 }
 
 #[test]
-fn commit_to_a_missing_or_deleted_room_is_refused_without_naming_a_condition() {
+fn commit_to_a_missing_or_deleted_room_gets_room_not_found_instead_of_a_condition_error() {
     let mut deleted = Shard::with_room();
     deleted.run(delete_room());
     for mut shard in [Shard::new(), deleted] {

@@ -19,7 +19,7 @@ fn assert_settling_is_refused(shard: &mut Shard, deliveries: &[(u64, u32)], refu
 }
 
 #[test]
-fn delivery_whose_lease_expired_refuses_the_commit_before_and_after_the_timer_runs() {
+fn commit_with_an_expired_lease_is_refused_before_and_after_the_expiry_timer_runs() {
     let mut shard = prepared_room();
     shard.wait(MINUTE);
     for item in [1, 4] {
@@ -41,14 +41,14 @@ fn only_the_newest_delivery_of_a_redelivered_item_can_be_committed() {
 }
 
 #[test]
-fn delivery_that_was_already_acknowledged_refuses_the_commit() {
+fn commit_with_an_already_acknowledged_delivery_is_refused() {
     let mut shard = prepared_room();
     shard.run(ack(&[(2, 1)]));
     assert_settling_is_refused(&mut shard, &[(1, 1), (4, 1), (2, 1)], Refusal::DeliveryAlreadyDone { index: 2 });
 }
 
 #[test]
-fn delivery_that_the_queue_never_issued_refuses_the_commit() {
+fn commit_is_refused_if_it_names_a_delivery_that_the_queue_never_issued() {
     let mut shard = prepared_room();
     for unknown in [(0, 1), (2, 0), (2, 2), (3, 1), (99, 1)] {
         assert_settling_is_refused(&mut shard, &[(1, 1), unknown], Refusal::DeliveryUnknown { index: 1 });

@@ -13,7 +13,7 @@ use crate::{MessageRetention, Operation, Outcome, Overflow, Refusal, SettingsPat
 
 const WRITES: u64 = MAX_COMMIT_WRITES as u64;
 
-fn dropping_above(max_items: u64) -> SettingsPatch {
+fn drop_oldest_settings(max_items: u64) -> SettingsPatch {
     SettingsPatch { max_items: Some(max_items), overflow: Some(Overflow::DropOldest), ..SettingsPatch::default() }
 }
 
@@ -23,7 +23,7 @@ fn sends_of_one_commit_together_drop_no_more_items_than_a_single_send_may() {
     let (mut shard, queues) = (Shard::with_room(), ["a", "b", "c"]);
     for queue in queues {
         shard.entry(vec![on(queue, send(&["old"; 100])).into(); ITEMS as usize / 100]);
-        shard.run(on(queue, configure(dropping_above(1))));
+        shard.run(on(queue, configure(drop_oldest_settings(1))));
     }
     let sends = commit(queues.map(|queue| on(queue, send(&["new"]))));
     assert!(matches!(shard.run(sends.clone()), Outcome::Committed(_)));
@@ -42,10 +42,10 @@ fn room_at_its_limits() -> Shard {
     shard.entry((0..MAX_DOCUMENTS_PER_ROOM).map(|number| create_document(&format!("d{number}")).into()).collect());
     let summary = shard.tables.get(&Keys::new(GROUP).document_changes(ROOM)).unwrap().unwrap();
     assert_eq!(PathChangeSummary::decode(summary).unwrap().count, MAX_DOCUMENT_CHANGES);
-    shard.run(limit_entries(WRITES));
-    shard.run(limit_changes(10));
+    shard.run(set_max_entries_operation(WRITES));
+    shard.run(limit_kept_changes(10));
     shard.run(retain(MessageRetention { max_messages: 10, ..MessageRetention::default() }));
-    shard.run(on("full", make(dropping_above(10))));
+    shard.run(on("full", make(drop_oldest_settings(10))));
     for _ in 0..3 {
         shard.run(send(&["item"; MAX_COMMIT_WRITES]));
         assert_eq!(shard.lease(WRITES as u32).len(), MAX_COMMIT_WRITES);

@@ -35,14 +35,14 @@ fn write() -> impl Strategy<Value = Operation> {
 }
 
 /// Generates an operation that commits do not allow, but that changes the outcomes of later writes.
-fn other_operation() -> impl Strategy<Value = Operation> {
+fn operation_not_allowed_in_commits() -> impl Strategy<Value = Operation> {
     let dropping = SettingsPatch { max_items: Some(6), overflow: Some(Overflow::DropOldest), ..Default::default() };
-    select(vec![lease(3), advance(10_000), configure(dropping), limit_changes(3), delete_document("notes")])
+    select(vec![lease(3), advance(10_000), configure(dropping), limit_kept_changes(3), delete_document("notes")])
 }
 
 /// Generates the operations that create and fill the prepared room, followed by commits and other operations.
 pub fn history_with_commits() -> impl Strategy<Value = Vec<Operation>> {
-    let operation = prop_oneof![4 => vec(write(), 1..5).prop_map(commit), 1 => other_operation()];
+    let operation = prop_oneof![4 => vec(write(), 1..5).prop_map(commit), 1 => operation_not_allowed_in_commits()];
     vec(operation, 1..20).prop_map(|rest| [create_room("room")].into_iter().chain(preparation()).chain(rest).collect())
 }
 
@@ -116,7 +116,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
     #[test]
     fn commit_has_the_result_of_its_writes_applied_one_by_one_or_changes_nothing(
-        rounds in vec((vec(write().prop_map(written_by_ann), 1..12), other_operation(), 0..400u64), 1..5),
+        rounds in vec((vec(write().prop_map(written_by_ann), 1..12), operation_not_allowed_in_commits(), 0..400u64), 1..5),
     ) {
         let mut shard = prepared_room();
         for (candidates, other, wait) in rounds {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use conclave_types::Revision;
 use conclave_types::limits::MAX_COMMIT_WRITES;
 
-use super::{assert_refused, outcome_of_every_kind, prepared_room, writes_of_every_kind};
+use super::{assert_refused, outcome_of_all_write_kinds, prepared_room, writes_of_every_kind};
 use crate::operation::Commit;
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
@@ -34,11 +34,11 @@ fn assert_applies_once(commit: Operation, expected: Outcome) {
 
 #[test]
 fn retry_gets_the_first_outcome_of_every_kind_of_write() {
-    assert_applies_once(commit(writes_of_every_kind()), outcome_of_every_kind());
+    assert_applies_once(commit(writes_of_every_kind()), outcome_of_all_write_kinds());
 }
 
 #[test]
-fn retry_gets_the_first_outcomes_of_writes_that_changed_nothing() {
+fn retry_returns_the_original_outcomes_even_for_writes_that_changed_nothing() {
     let with_ids = send_with_options_per_item(&[("a", message("a")), ("b", message("b")), ("a", message("a"))]);
     let writes = [delete_entry("missing"), with_ids.clone(), with_ids, push("notes", &[(1, 0, 2)])];
     let sent = |duplicates| Outcome::Sent { first_item: 6, revision: Revision(12), duplicates };
@@ -48,7 +48,7 @@ fn retry_gets_the_first_outcomes_of_writes_that_changed_nothing() {
 }
 
 #[test]
-fn retry_gets_an_outcome_whose_length_needs_two_bytes() {
+fn retry_gets_the_original_outcome_even_if_it_is_longer_than_127_bytes() {
     let count = MAX_COMMIT_WRITES as u64;
     let expected = committed(12, 11 + count, (1..=count).map(|step| entry_added(11 + step, -(step as i64))));
     assert!(stored_outcome::encode(&expected).unwrap().len() > 127);
@@ -56,7 +56,7 @@ fn retry_gets_an_outcome_whose_length_needs_two_bytes() {
 }
 
 #[test]
-fn resent_frames_around_a_long_outcome_get_their_own_outcomes() {
+fn resent_frames_get_their_original_outcomes_even_between_large_commits() {
     let mut shard = Shard::with_room();
     let long = commit(vec![post("m"); MAX_COMMIT_WRITES]);
     let frames = vec![frame(1, 0, post("m")), frame(2, 0, long.clone()), frame(3, 0, post("m")), frame(4, 0, long)];
@@ -84,7 +84,7 @@ fn retry_of_a_refused_commit_names_the_same_part_although_the_commit_would_now_s
 }
 
 #[test]
-fn reusing_a_request_id_for_another_digest_or_a_single_write_is_refused() {
+fn request_id_of_a_commit_cannot_be_reused_for_a_different_commit_or_a_single_write() {
     let mut shard = Shard::with_room();
     let first = shard.run(request("r1", commit([post("m")])));
     let other =

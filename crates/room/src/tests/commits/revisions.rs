@@ -27,7 +27,7 @@ fn revisions_of_changes(room: RoomUid, effects: &[Effect]) -> Vec<(u64, u64)> {
 }
 
 /// Returns the first and last revision of the oldest stored commit that ends at or after `revision`.
-fn stored_commit(shard: &Shard, room: RoomUid, revision: u64) -> Option<(u64, u64)> {
+fn stored_commit_revision_range(shard: &Shard, room: RoomUid, revision: u64) -> Option<(u64, u64)> {
     let span = read::first_commit_ending_at_or_after(&shard.tables, GROUP, room, Revision(revision)).unwrap();
     span.map(|span| (span.first.0, span.last.0))
 }
@@ -40,11 +40,11 @@ fn every_event_of_a_commit_has_the_last_revision_of_the_commit() {
     // has two events, because it both creates and updates a document.
     let revisions = [12, 13, 14, 15, 16, 17, 19, 21, 22, 23, 24, 25, 25];
     assert_eq!(revisions_of_changes(ROOM, &effects), revisions.map(|revision| (revision, 25)));
-    assert_eq!(stored_commit(&shard, ROOM, 0), Some((PREPARED + 1, 25)));
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), Some((PREPARED + 1, 25)));
 }
 
 #[test]
-fn events_of_several_commits_and_rooms_in_one_log_entry_each_name_their_own_commit() {
+fn each_event_has_the_revision_of_its_own_commit_when_a_log_entry_holds_several_commits() {
     let mut shard = Shard::with_room();
     shard.run(create_room("other"));
     let operations = [
@@ -63,7 +63,7 @@ fn events_of_several_commits_and_rooms_in_one_log_entry_each_name_their_own_comm
 }
 
 #[test]
-fn queue_counts_leave_the_commit_if_a_later_command_of_the_log_entry_changes_the_queue() {
+fn queue_count_event_is_not_part_of_the_commit_if_a_later_command_changes_the_queue() {
     let commands = vec![commit([send(&["a"]), post("m")]).into(), lease(1).into()];
     assert_eq!(revisions_of_changes(ROOM, &Shard::with_room().entry(commands).effects), [(3, 3), (4, 0)]);
 }
@@ -83,7 +83,7 @@ fn commit_that_takes_one_revision_has_no_commit_revision_and_no_record() {
     let applied = shard.entry(vec![commit([delete_entry("a"), post("m"), delete_entry("a")]).into()]);
     assert_eq!(applied.outcomes, [committed(2, 2, [nothing_deleted(1), posted(2), nothing_deleted(2)])]);
     assert_eq!(revisions_of_changes(ROOM, &applied.effects), [(2, 0)]);
-    assert_eq!(stored_commit(&shard, ROOM, 0), None);
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), None);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn commit_of_one_put_that_replaces_an_expired_entry_takes_two_revisions() {
     let applied = shard.entry(vec![commit([put_entry("expired", "new")]).into()]);
     assert_eq!(applied.outcomes, [committed(12, 13, [entry_put(13)])]);
     assert_eq!(revisions_of_changes(ROOM, &applied.effects), [(12, 13), (13, 13)]);
-    assert_eq!(stored_commit(&shard, ROOM, 12), Some((12, 13)));
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, 12), Some((12, 13)));
 }
 
 #[test]
@@ -100,18 +100,18 @@ fn lookup_by_revision_finds_the_containing_commit_or_else_the_next_commit_of_the
     let mut shard = Shard::with_room();
     shard.run(create_room("other"));
     shard.run(commit_of_messages(OTHER_ROOM, 20));
-    assert_eq!(stored_commit(&shard, ROOM, 0), None);
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), None);
     for count in [3, 2, 1, 2, 1] {
         shard.run(commit_of_messages(ROOM, count));
     }
     for (revisions, expected) in [(0..=4, Some((2, 4))), (5..=6, Some((5, 6))), (7..=9, Some((8, 9))), (10..=11, None)]
     {
         for revision in revisions {
-            assert_eq!(stored_commit(&shard, ROOM, revision), expected, "revision {revision}");
+            assert_eq!(stored_commit_revision_range(&shard, ROOM, revision), expected, "revision {revision}");
         }
     }
-    assert_eq!(stored_commit(&shard, ROOM, u64::MAX), None);
-    assert_eq!(stored_commit(&shard, OTHER_ROOM, 10), Some((2, 21)));
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, u64::MAX), None);
+    assert_eq!(stored_commit_revision_range(&shard, OTHER_ROOM, 10), Some((2, 21)));
 }
 
 #[test]
@@ -122,12 +122,12 @@ fn purging_a_deleted_room_in_several_steps_removes_its_commit_records() {
     assert_eq!(shard.run(advance(512)), Outcome::Advanced { more: true });
     audit(&shard.tables);
     shard.advance();
-    assert_eq!(stored_commit(&shard, ROOM, 0), None);
+    assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), None);
     assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);
 }
 
 #[test]
-fn room_that_gets_a_commit_and_is_purged_in_one_log_entry_leaves_no_key() {
+fn room_leaves_no_keys_if_one_log_entry_commits_to_it_and_then_deletes_and_purges_it() {
     let mut shard = Shard::with_room();
     shard.entry([commit([put_entry("a", "1"), send(&["a"])]), delete_room(), advance(512)].map(Into::into).into());
     assert_eq!(shard.tables.dump().into_keys().collect::<Vec<_>>(), [Keys::new(GROUP).shard()]);

@@ -2,7 +2,7 @@
 
 use conclave_types::Revision;
 
-use super::{assert_refused, outcome_of_every_kind, prepared_room, writes_of_every_kind};
+use super::{assert_refused, outcome_of_all_write_kinds, prepared_room, writes_of_every_kind};
 use crate::keys::{Due, Keys, Tag};
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
@@ -51,7 +51,7 @@ fn records_first_read_by_a_refused_commit_are_cached_with_their_stored_values() 
     let (mut shard, (refused, outcome)) = (prepared_room(), commit_refused_at_its_last_write());
     shard.warm = Warm::default();
     assert_refused(&mut shard, refused, outcome);
-    assert_eq!(shard.run(commit(writes_of_every_kind())), outcome_of_every_kind());
+    assert_eq!(shard.run(commit(writes_of_every_kind())), outcome_of_all_write_kinds());
     audit(&shard.tables);
 }
 
@@ -79,7 +79,7 @@ fn refused_commit_does_not_affect_the_other_commands_of_its_log_entry() {
 }
 
 #[test]
-fn refused_commit_that_can_be_retried_stores_only_the_records_for_its_retry() {
+fn refused_commit_stores_nothing_but_the_records_needed_to_answer_a_retry() {
     let keys = Keys::new(GROUP);
     let is_for_retries = |key: &Vec<u8>| {
         let tag = keys.parse_room_data(key).map(|(tag, _)| tag);
@@ -105,7 +105,7 @@ fn refused_commit_restores_the_items_that_it_dropped_and_the_entry_changes_that_
     let mut shard = Shard::with_room();
     shard.run(make(SettingsPatch { max_items: Some(2), overflow: Some(Overflow::DropOldest), ..Default::default() }));
     shard.run(send(&["a", "b"]));
-    shard.run(limit_changes(1));
+    shard.run(limit_kept_changes(1));
     shard.run(put_entry("text", "not a number"));
     let writes = [send(&["c", "d"]), send(&["e"]), put_entry("a", "1"), put_entry("b", "1"), add_to_entry("text", 1)];
     assert_refused(&mut shard, commit(writes), write_refused(4, Refusal::NotAnInteger));

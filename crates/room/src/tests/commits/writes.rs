@@ -2,7 +2,7 @@
 
 use conclave_types::{Revision, RoomNumber, RoomUid};
 
-use super::{assert_refused, outcome_of_every_kind, prepared_room, writes_of_every_kind};
+use super::{assert_refused, outcome_of_all_write_kinds, prepared_room, writes_of_every_kind};
 use crate::tests::audit::audit;
 use crate::tests::harness::*;
 use crate::tests::rooms::set_room;
@@ -11,7 +11,7 @@ use crate::{EntryCondition, Outcome, Refusal, SettingsPatch, apply};
 #[test]
 fn commit_applies_writes_of_every_kind_and_returns_the_outcome_of_each() {
     let mut shard = prepared_room();
-    assert_eq!(shard.run(commit(writes_of_every_kind())), outcome_of_every_kind());
+    assert_eq!(shard.run(commit(writes_of_every_kind())), outcome_of_all_write_kinds());
     assert_eq!(shard.entry_keys(""), ["count", "expired", "large", "text"]);
     let queues = ["jobs", "jobs.dead", "created"].map(|queue| shard.places(queue));
     assert_eq!(queues, [(3, 0, 1, 0), (1, 0, 0, 0), (1, 0, 0, 0)]);
@@ -33,23 +33,23 @@ fn several_writes_to_one_key_apply_in_order() {
 }
 
 #[test]
-fn condition_of_a_write_sees_the_earlier_writes() {
+fn condition_of_a_write_sees_the_earlier_writes_of_the_same_commit() {
     let mut shard = Shard::with_room();
     let put_twice = |condition| commit([put_entry("a", "1"), only_if(condition, put_entry("a", "2"))]);
     let revision = Revision(2);
     assert_refused(&mut shard, put_twice(EntryCondition::Absent), write_refused(1, Refusal::EntryDiffers { revision }));
     assert_refused(
         &mut shard,
-        put_twice(unchanged_since("a", 1)),
+        put_twice(prefix_unchanged_condition("a", 1)),
         write_refused(1, Refusal::PrefixChanged { revision }),
     );
     assert_eq!(shard.run(put_twice(EntryCondition::Revision(revision))), committed(2, 3, [entry_put(2), entry_put(3)]));
 }
 
 #[test]
-fn limit_on_entries_counts_the_earlier_writes() {
+fn entry_count_limit_includes_the_earlier_writes_of_the_same_commit() {
     let mut shard = Shard::with_room();
-    shard.run(limit_entries(1));
+    shard.run(set_max_entries_operation(1));
     let too_many = write_refused(1, Refusal::TooManyEntries { limit: 1 });
     assert_refused(&mut shard, commit([put_entry("a", "1"), put_entry("b", "1")]), too_many);
     let outcome = shard.run(commit([put_entry("a", "1"), delete_entry("a"), put_entry("b", "1")]));
@@ -57,7 +57,7 @@ fn limit_on_entries_counts_the_earlier_writes() {
 }
 
 #[test]
-fn send_sees_the_queue_and_the_message_ids_of_earlier_sends() {
+fn send_in_a_commit_sees_the_queue_and_message_ids_created_by_the_commits_earlier_sends() {
     let mut shard = Shard::with_room();
     let with_id = || send_with_same_options(&["a"], || message("id"));
     let duplicate = Outcome::Sent { first_item: 1, revision: Revision(2), duplicates: vec![0] };
@@ -77,7 +77,7 @@ fn send_to_a_full_queue_succeeds_only_after_an_acknowledgement_in_the_same_commi
 }
 
 #[test]
-fn update_of_a_document_may_depend_on_an_earlier_update_but_not_on_a_later_one() {
+fn document_update_may_depend_on_earlier_but_not_later_updates_in_its_commit() {
     let mut shard = Shard::with_room();
     let (first, second) = (push("d", &[(1, 0, 2)]), push("d", &[(1, 2, 3)]));
     assert_refused(&mut shard, commit([second.clone(), first.clone()]), write_refused(0, Refusal::NeedSync));

@@ -24,7 +24,7 @@ fn assert_condition(shard: &Shard, key: &str, condition: EntryCondition, expecte
     }
 }
 
-fn entry_differs(revision: u64) -> Result<(), Refusal> {
+fn entry_differs_refusal(revision: u64) -> Result<(), Refusal> {
     Err(Refusal::EntryDiffers { revision: Revision(revision) })
 }
 
@@ -33,17 +33,17 @@ fn prefix_changed(revision: u64) -> Result<(), Refusal> {
 }
 
 #[test]
-fn present_entry_meets_only_the_conditions_present_and_its_last_revision() {
+fn existing_entry_satisfies_only_a_presence_condition_or_one_on_its_current_revision() {
     let mut shard = Shard::with_room();
     for key in ["a", "a", "b"] {
         shard.run(put_entry(key, "1"));
     }
     for (condition, expected) in [
         (EntryCondition::Present, Ok(())),
-        (EntryCondition::Absent, entry_differs(3)),
+        (EntryCondition::Absent, entry_differs_refusal(3)),
         (EntryCondition::Revision(Revision(3)), Ok(())),
-        (EntryCondition::Revision(Revision(2)), entry_differs(3)),
-        (EntryCondition::Revision(Revision(4)), entry_differs(3)),
+        (EntryCondition::Revision(Revision(2)), entry_differs_refusal(3)),
+        (EntryCondition::Revision(Revision(4)), entry_differs_refusal(3)),
     ] {
         assert_condition(&shard, "a", condition, expected);
     }
@@ -55,11 +55,11 @@ fn unknown_deleted_and_expired_entries_meet_only_the_condition_absent() {
     shard.run(put_entry("deleted", "1"));
     shard.run(delete_entry("deleted"));
     shard.run(expiring_after(100, put_entry("expired", "1")));
-    shard.move_applied_clock(100);
+    shard.advance_clock_with_empty_entry(100);
     for (key, last_revision) in [("unknown", 1), ("deleted", 2), ("expired", 4)] {
         assert_condition(&shard, key, EntryCondition::Absent, Ok(()));
-        assert_condition(&shard, key, EntryCondition::Present, entry_differs(0));
-        assert_condition(&shard, key, EntryCondition::Revision(Revision(last_revision)), entry_differs(0));
+        assert_condition(&shard, key, EntryCondition::Present, entry_differs_refusal(0));
+        assert_condition(&shard, key, EntryCondition::Revision(Revision(last_revision)), entry_differs_refusal(0));
     }
 }
 
@@ -67,7 +67,7 @@ fn unknown_deleted_and_expired_entries_meet_only_the_condition_absent() {
 fn only_the_first_of_two_writes_with_the_same_condition_in_one_log_entry_succeeds() {
     for (condition, refusal) in [
         (EntryCondition::Absent, Refusal::EntryDiffers { revision: Revision(2) }),
-        (unchanged_since("", 1), Refusal::PrefixChanged { revision: Revision(2) }),
+        (prefix_unchanged_condition("", 1), Refusal::PrefixChanged { revision: Revision(2) }),
     ] {
         let mut shard = Shard::with_room();
         let writes = ["first", "second"].map(|value| only_if(condition.clone(), put_entry("lock", value)).into());
@@ -77,7 +77,7 @@ fn only_the_first_of_two_writes_with_the_same_condition_in_one_log_entry_succeed
 }
 
 #[test]
-fn unchanged_fails_with_the_first_later_write_delete_or_expiry_under_the_prefix() {
+fn unchanged_prefix_condition_fails_and_reports_the_first_later_write_delete_or_expiry() {
     let mut shard = Shard::with_room();
     shard.run(put_entry("written/a", "1"));
     shard.run(put_entry("deleted/a", "1"));
@@ -100,42 +100,42 @@ fn unchanged_fails_with_the_first_later_write_delete_or_expiry_under_the_prefix(
         ("", 5, prefix_changed(6)),
         ("", 7, Ok(())),
     ] {
-        assert_condition(&shard, "other", unchanged_since(prefix, since), expected);
+        assert_condition(&shard, "other", prefix_unchanged_condition(prefix, since), expected);
     }
 }
 
 #[test]
-fn unchanged_fails_while_an_expired_entry_under_the_prefix_waits_for_its_removal() {
+fn unchanged_condition_fails_if_an_entry_under_the_prefix_has_expired_but_is_still_stored() {
     let mut shard = Shard::with_room();
     shard.run(expiring_after(100, put_entry("locks/a", "1")));
     shard.run(expiring_after(101, put_entry("leases/a", "1")));
-    shard.move_applied_clock(99);
-    assert_condition(&shard, "other", unchanged_since("locks/", 3), Ok(()));
-    shard.move_applied_clock(1);
-    assert_condition(&shard, "other", unchanged_since("locks/", 3), prefix_changed(0));
-    assert_condition(&shard, "other", unchanged_since("leases/", 3), Ok(()));
+    shard.advance_clock_with_empty_entry(99);
+    assert_condition(&shard, "other", prefix_unchanged_condition("locks/", 3), Ok(()));
+    shard.advance_clock_with_empty_entry(1);
+    assert_condition(&shard, "other", prefix_unchanged_condition("locks/", 3), prefix_changed(0));
+    assert_condition(&shard, "other", prefix_unchanged_condition("leases/", 3), Ok(()));
 }
 
 #[test]
-fn unchanged_fails_for_every_prefix_while_more_than_1024_expired_entries_wait_for_removal() {
+fn unchanged_prefix_condition_always_fails_while_over_1024_expired_entries_await_removal() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(1_025, |key| expiring_after(100, put_entry(key, "")));
-    shard.move_applied_clock(100);
-    let condition = unchanged_since("other/", shard.revision());
+    shard.advance_clock_with_empty_entry(100);
+    let condition = prefix_unchanged_condition("other/", shard.revision());
     assert_condition(&shard, "a", condition.clone(), prefix_changed(0));
     shard.run(advance(1));
     assert_condition(&shard, "a", condition, Ok(()));
 }
 
 #[test]
-fn unchanged_since_a_revision_before_the_kept_changes_is_refused_as_too_old() {
+fn unchanged_prefix_condition_is_refused_if_its_revision_is_older_than_the_kept_changes() {
     let mut shard = Shard::with_room();
-    shard.run(limit_changes(2));
+    shard.run(limit_kept_changes(2));
     shard.write_numbered_entries(4, |key| put_entry(key, ""));
     assert_eq!(shard.kept_changes(), ["5 written k00002", "6 written k00003"]);
     let too_old = Err(Refusal::RevisionTooOld { kept_after: Revision(4) });
     for (since, expected) in [(0, too_old), (3, too_old), (4, Ok(()))] {
-        assert_condition(&shard, "a", unchanged_since("other/", since), expected);
+        assert_condition(&shard, "a", prefix_unchanged_condition("other/", since), expected);
     }
 }
 
@@ -145,6 +145,6 @@ fn unchanged_since_a_future_revision_is_refused_with_the_revision_of_the_room() 
     shard.run(put_entry("a", "1"));
     let ahead = Err(Refusal::RevisionAhead { revision: Revision(2) });
     for (since, expected) in [(2, Ok(())), (3, ahead), (u64::MAX, ahead)] {
-        assert_condition(&shard, "a", unchanged_since("", since), expected);
+        assert_condition(&shard, "a", prefix_unchanged_condition("", since), expected);
     }
 }

@@ -32,14 +32,14 @@ fn write_reads_as_much_with_10_000_entries_as_with_100() {
 #[test]
 fn condition_on_a_prefix_reads_only_the_changes_after_its_revision() {
     let [small, large] = small_and_large_room().map(|shard| {
-        let condition = unchanged_since("other/", shard.revision() - 20);
+        let condition = prefix_unchanged_condition("other/", shard.revision() - 20);
         shard.count_reads_of_command(only_if(condition, put_entry("new", "1")))
     });
     assert!(large == small && (20..30).contains(&large), "{small} and {large} reads");
 }
 
 #[test]
-fn get_reads_as_much_with_10_000_entries_as_with_100() {
+fn get_needs_the_same_number_of_reads_with_10_000_entries_as_with_100() {
     let [small, large] = small_and_large_room().map(|shard| {
         shard.count_reads_of(|tables| {
             let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
@@ -50,7 +50,7 @@ fn get_reads_as_much_with_10_000_entries_as_with_100() {
 }
 
 #[test]
-fn list_of_100_reads_at_most_one_more_pair_with_10_000_entries_than_with_100() {
+fn listing_100_of_10_000_entries_costs_at_most_one_more_read_than_100_of_100() {
     let [small, large] = small_and_large_room().map(|shard| {
         shard.count_reads_of(|tables| {
             let view = StateView::open(tables, GROUP, ROOM).unwrap().unwrap();
@@ -64,7 +64,7 @@ fn list_of_100_reads_at_most_one_more_pair_with_10_000_entries_than_with_100() {
 }
 
 #[test]
-fn trimming_reads_at_most_one_change_for_each_put() {
+fn trimming_the_change_history_adds_at_most_one_read_per_put() {
     const PUTS: usize = 200;
     let [small, large] = small_and_large_room().map(|mut shard| {
         let mut reads = 0;
@@ -80,7 +80,7 @@ fn trimming_reads_at_most_one_change_for_each_put() {
 }
 
 #[test]
-fn expiry_of_one_entry_reads_as_much_with_10_000_entries_as_with_100() {
+fn expiring_an_entry_takes_the_same_number_of_reads_among_100_or_10_000_entries() {
     let [small, large] = small_and_large_room().map(|mut shard| {
         shard.run(expiring_after(100, put_entry("new", "1")));
         shard.wait(100);

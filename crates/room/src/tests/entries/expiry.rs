@@ -33,12 +33,12 @@ fn count_timers(shard: &Shard) -> usize {
 #[test]
 fn entry_is_absent_for_reads_from_its_expiry_time_although_it_is_still_stored() {
     let mut shard = shard_with_expiring_entry();
-    shard.move_applied_clock(99);
+    shard.advance_clock_with_empty_entry(99);
     assert_eq!(shard.get_entry("a").unwrap().expire_time, Some(Timestamp(START + 100)));
     assert_eq!(shard.entry_keys(""), ["a"]);
     assert_eq!(shard.state().may_have_expired_under(&"a".parse().unwrap()), Ok(false));
 
-    shard.move_applied_clock(1);
+    shard.advance_clock_with_empty_entry(1);
     assert_eq!(shard.get_entry("a"), None);
     assert_eq!(shard.entry_keys(""), [""; 0]);
     assert_eq!(shard.state().may_have_expired_under(&"a".parse().unwrap()), Ok(true));
@@ -49,7 +49,7 @@ fn entry_is_absent_for_reads_from_its_expiry_time_although_it_is_still_stored() 
 #[test]
 fn expired_entry_cannot_be_renewed_by_a_leader_whose_clock_is_behind() {
     let mut shard = shard_with_expiring_entry();
-    shard.move_applied_clock(100);
+    shard.advance_clock_with_empty_entry(100);
     shard.now = START + 50;
     let renewal = only_if(EntryCondition::Revision(Revision(2)), expiring_after(100, put_entry("a", "1")));
     assert_eq!(shard.run(renewal), Outcome::Refused(Refusal::EntryDiffers { revision: Revision(0) }));
@@ -57,7 +57,7 @@ fn expired_entry_cannot_be_renewed_by_a_leader_whose_clock_is_behind() {
 }
 
 #[test]
-fn timer_removes_an_expired_entry_with_a_change_that_has_no_participant() {
+fn timer_removes_an_expired_entry_and_emits_a_change_without_a_participant() {
     let mut shard = shard_with_expiring_entry();
     assert_eq!(shard.next_due(), Some(START + 100));
     shard.wait(99);
@@ -101,10 +101,10 @@ fn write_over_an_expired_entry_records_the_expiry_first() {
 }
 
 #[test]
-fn refused_write_over_an_expired_entry_leaves_the_removal_to_the_timer() {
+fn expired_entry_stays_stored_until_its_timer_if_a_write_over_it_is_refused() {
     let mut shard = shard_with_expiring_entry();
     shard.run(limit_state_bytes(2));
-    shard.move_applied_clock(100);
+    shard.advance_clock_with_empty_entry(100);
     let before = shard.tables.dump();
     let applied = shard.entry(vec![put_entry("a", "too long").into()]);
     assert_eq!(applied.outcomes, [Outcome::Refused(Refusal::StateTooLarge { limit: 2 })]);
@@ -131,7 +131,7 @@ fn renewed_entry_outlives_its_first_expiry_time() {
 }
 
 #[test]
-fn timer_changes_nothing_after_a_delete_or_a_put_without_a_time_to_live() {
+fn old_expiry_timer_does_nothing_after_the_entry_is_deleted_or_rewritten_without_a_ttl() {
     for operation in [put_entry("a", "2"), delete_entry("a")] {
         let mut shard = shard_with_expiring_entry();
         shard.run(operation);

@@ -9,9 +9,9 @@ use crate::{Outcome, Refusal, StateLimits};
 #[test]
 fn limit_update_replaces_only_the_given_limit() {
     let mut shard = Shard::with_room();
-    assert_eq!(shard.run(limit_entries(1)), Outcome::RoomUpdated { revision: Revision(2) });
+    assert_eq!(shard.run(set_max_entries_operation(1)), Outcome::RoomUpdated { revision: Revision(2) });
     assert_eq!(shard.state_header().limits, StateLimits { max_entries: 1, ..StateLimits::default() });
-    for operation in [limit_state_bytes(2), limit_changes(3), limit_change_bytes(4)] {
+    for operation in [limit_state_bytes(2), limit_kept_changes(3), limit_change_bytes(4)] {
         shard.run(operation);
     }
     let expected = StateLimits { max_entries: 1, max_bytes: 2, max_changes: 3, max_change_bytes: 4 };
@@ -37,7 +37,7 @@ fn size_of_the_state_is_the_sum_of_keys_values_and_headers() {
 #[test]
 fn room_at_its_entry_limit_refuses_new_keys_until_one_is_deleted() {
     let mut shard = Shard::with_room();
-    shard.run(limit_entries(2));
+    shard.run(set_max_entries_operation(2));
     shard.run(put_entry("a", "1"));
     shard.run(put_entry("b", "1"));
     let before = shard.tables.dump();
@@ -76,7 +76,7 @@ fn room_above_a_lowered_entry_limit_can_change_and_delete_entries_but_not_create
     for key in ["a", "b", "c"] {
         shard.run(put_entry(key, "1"));
     }
-    shard.run(limit_entries(1));
+    shard.run(set_max_entries_operation(1));
     assert_eq!(shard.entry_keys(""), ["a", "b", "c"]);
     assert_eq!(shard.run(put_entry("a", "longer")), entry_put(6));
     assert_eq!(shard.run(delete_entry("b")), entry_deleted(7));
@@ -98,7 +98,7 @@ fn room_above_a_lowered_byte_limit_can_keep_its_size_or_shrink_but_not_grow() {
 #[test]
 fn expired_entry_counts_towards_the_entry_limit_until_it_is_removed() {
     let mut shard = Shard::with_room();
-    shard.run(limit_entries(1));
+    shard.run(set_max_entries_operation(1));
     shard.run(expiring_after(100, put_entry("a", "")));
     shard.wait(100);
     assert_eq!(shard.run(put_entry("b", "")), Outcome::Refused(Refusal::TooManyEntries { limit: 1 }));

@@ -30,7 +30,7 @@ fn entry_pages(shard: &Shard, selector: &KeySelector, limits: ReadLimits) -> Vec
 
 /// Reads all pages of the changes of one key. For each page, returns the revisions of its changes and the revision at
 /// which the page ends.
-fn change_pages(shard: &Shard, key: &str, limits: ReadLimits) -> Vec<(Vec<u64>, u64)> {
+fn read_all_pages_of_changes(shard: &Shard, key: &str, limits: ReadLimits) -> Vec<(Vec<u64>, u64)> {
     let (mut pages, mut after) = (Vec::new(), Revision(0));
     while after.0 < shard.revision() {
         let page = shard.state().changes(after, |changed| changed.as_str() == key, limits).unwrap();
@@ -64,7 +64,7 @@ fn prefix_selects_the_keys_that_start_with_it_in_byte_order() {
 }
 
 #[test]
-fn key_selects_only_its_entry_and_no_longer_keys() {
+fn exact_key_selector_does_not_match_keys_that_start_with_that_key() {
     let shard = shard_with_keys(&["a", "a/b", "ab"]);
     for (key, expected) in [("a", "a"), ("a/", "")] {
         assert_eq!(entry_pages(&shard, &KeySelector::Key(entry_key(key)), NO_READ_LIMITS), [expected]);
@@ -102,7 +102,7 @@ fn page_of_entries_ends_at_its_byte_limit_but_holds_one_entry_that_exceeds_it() 
 fn page_of_entries_ends_after_skipping_1024_expired_entries() {
     let mut shard = shard_with_keys(&["a", "z"]);
     shard.write_numbered_entries(2_100, |key| expiring_after(100, put_entry(key, "")));
-    shard.move_applied_clock(100);
+    shard.advance_clock_with_empty_entry(100);
     assert_eq!(entry_pages(&shard, &keys_under(""), count_limit(10)), ["a", "", "z"]);
 }
 
@@ -130,21 +130,24 @@ fn stored_changes_have_the_time_and_participant_of_each_change() {
 }
 
 #[test]
-fn page_of_changes_ends_at_its_count_limit_and_the_last_page_reaches_the_revision_of_the_room() {
+fn change_pages_respect_the_count_limit_and_the_last_one_ends_at_the_room_revision() {
     let mut shard = shard_with_keys(&["a", "b", "a", "a"]);
     shard.run(post("a message is no change of an entry"));
-    assert_eq!(change_pages(&shard, "a", count_limit(2)), [(vec![2, 4], 4), (vec![5], 6)]);
-    assert_eq!(change_pages(&shard, "c", count_limit(2)), [(vec![], 6)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "a", count_limit(2)), [(vec![2, 4], 4), (vec![5], 6)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "c", count_limit(2)), [(vec![], 6)]);
 }
 
 #[test]
-fn page_of_changes_ends_at_its_byte_limit_which_counts_only_the_wanted_changes() {
+fn only_matching_changes_count_towards_the_byte_limit_of_a_page() {
     let mut shard = Shard::with_room();
     for key in ["a", "b", "a", "a"] {
         shard.run(put_entry(key, [7; 1_000]));
     }
-    assert_eq!(change_pages(&shard, "a", byte_limit(2_500)), [(vec![2, 4], 4), (vec![5], 5)]);
-    assert_eq!(change_pages(&shard, "a", byte_limit(1)), [(vec![2], 2), (vec![], 3), (vec![4], 4), (vec![5], 5)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "a", byte_limit(2_500)), [(vec![2, 4], 4), (vec![5], 5)]);
+    assert_eq!(
+        read_all_pages_of_changes(&shard, "a", byte_limit(1)),
+        [(vec![2], 2), (vec![], 3), (vec![4], 4), (vec![5], 5)]
+    );
 }
 
 #[test]
@@ -152,11 +155,11 @@ fn page_of_changes_ends_after_skipping_1024_changes_of_other_keys() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(1_500, |key| put_entry(key, ""));
     shard.run(put_entry("a", ""));
-    assert_eq!(change_pages(&shard, "a", count_limit(10)), [(vec![], 1_025), (vec![1_502], 1_502)]);
+    assert_eq!(read_all_pages_of_changes(&shard, "a", count_limit(10)), [(vec![], 1_025), (vec![1_502], 1_502)]);
 }
 
 #[test]
-fn read_of_changes_after_the_last_or_a_future_revision_is_empty_and_does_not_move_back() {
+fn reading_changes_after_the_last_or_a_future_revision_returns_none_and_keeps_the_cursor() {
     let shard = shard_with_keys(&["a"]);
     for after in [2, 3, u64::MAX].map(Revision) {
         let page = shard.state().changes(after, |_| true, NO_READ_LIMITS).unwrap();

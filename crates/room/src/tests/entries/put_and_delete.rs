@@ -74,7 +74,7 @@ fn put_of_the_same_value_is_a_new_change() {
 }
 
 #[test]
-fn writes_in_one_log_entry_share_the_order_of_revisions_with_messages_and_items() {
+fn state_writes_posts_and_sends_in_one_log_entry_get_consecutive_revisions() {
     let mut shard = Shard::with_room();
     let operations = [put_entry("a", "1"), post("m"), add_to_entry("a", 1), send(&["x"]), delete_entry("a")];
     let outcomes = shard.entry(operations.map(Into::into).into()).outcomes;

@@ -68,7 +68,7 @@ fn retry_of_a_refused_write_is_refused_although_its_condition_now_holds() {
 }
 
 #[test]
-fn retry_of_a_delete_that_found_nothing_leaves_a_later_entry() {
+fn retry_of_a_delete_that_found_nothing_does_not_delete_an_entry_written_since() {
     for retriable in RETRIABLE {
         let mut shard = Shard::with_room();
         assert_eq!(shard.run(retriable(delete_entry("a"))), nothing_deleted(1));
@@ -79,12 +79,12 @@ fn retry_of_a_delete_that_found_nothing_leaves_a_later_entry() {
 }
 
 #[test]
-fn retry_of_a_limit_update_leaves_a_later_limit() {
+fn retried_limit_update_does_not_overwrite_a_later_limit_update() {
     for retriable in RETRIABLE {
         let mut shard = Shard::with_room();
-        shard.run(retriable(limit_entries(5)));
-        shard.run(limit_entries(9));
-        assert_eq!(shard.run(retriable(limit_entries(5))), Outcome::RoomUpdated { revision: Revision(2) });
+        shard.run(retriable(set_max_entries_operation(5)));
+        shard.run(set_max_entries_operation(9));
+        assert_eq!(shard.run(retriable(set_max_entries_operation(5))), Outcome::RoomUpdated { revision: Revision(2) });
         assert_eq!(shard.state_header().limits.max_entries, 9);
     }
 }
@@ -93,7 +93,7 @@ fn retry_of_a_limit_update_leaves_a_later_limit() {
 fn reusing_a_request_id_for_another_key_or_kind_of_write_is_refused() {
     let mut shard = Shard::with_room();
     shard.run(request("r1", put_entry("a", "1")));
-    for operation in [put_entry("b", "1"), add_to_entry("a", 1), delete_entry("a"), limit_entries(1)] {
+    for operation in [put_entry("b", "1"), add_to_entry("a", 1), delete_entry("a"), set_max_entries_operation(1)] {
         assert_eq!(shard.run(request("r1", operation)), Outcome::Refused(Refusal::RequestIdReused));
     }
 }

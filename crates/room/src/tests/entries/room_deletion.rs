@@ -12,13 +12,13 @@ fn state_of_a_deleted_room_can_be_neither_read_nor_written() {
     shard.run(put_entry("a", "1"));
     shard.run(delete_room());
     assert!(StateView::open(&shard.tables, GROUP, ROOM).unwrap().is_none());
-    for operation in [put_entry("a", "2"), add_to_entry("a", 1), delete_entry("a"), limit_entries(1)] {
+    for operation in [put_entry("a", "2"), add_to_entry("a", 1), delete_entry("a"), set_max_entries_operation(1)] {
         assert_eq!(shard.run(operation), Outcome::Refused(Refusal::RoomNotFound));
     }
 }
 
 #[test]
-fn purged_room_leaves_no_key_and_no_timer_whenever_its_entries_expire() {
+fn purged_room_leaves_no_key_or_timer_no_matter_when_its_entries_expire() {
     // The entries expire before the deletion, between the deletion and the purge, or after the purge.
     for (wait_before_deletion, wait_before_purge) in [(200, 0), (0, 200), (0, 0)] {
         let mut shard = Shard::with_room();

@@ -15,7 +15,7 @@ fn count_separately_stored_entries(shard: &Shard) -> usize {
 }
 
 #[test]
-fn kept_changes_have_their_values_after_the_entry_was_replaced_and_deleted() {
+fn change_history_keeps_old_values_after_the_entry_was_replaced_and_deleted() {
     let mut shard = Shard::with_room();
     let mut expected = Vec::new();
     // The sizes around 500 bytes cross the limit up to which an entry is stored inside its change record.
@@ -35,7 +35,7 @@ fn kept_changes_have_their_values_after_the_entry_was_replaced_and_deleted() {
 fn changes_beyond_the_count_limit_are_deleted_oldest_first_and_the_entries_stay() {
     for (value_bytes, stored_separately) in [(10, 0), (5_000, 2)] {
         let mut shard = Shard::with_room();
-        shard.run(limit_changes(3));
+        shard.run(limit_kept_changes(3));
         for key in ["a", "b", "c", "d"] {
             shard.run(put_entry(key, vec![7; value_bytes]));
         }
@@ -79,7 +79,7 @@ fn one_large_change_displaces_only_as_many_small_changes_as_needed() {
 #[test]
 fn changes_are_trimmed_to_the_limit_once_they_exceed_it_by_more_than_a_128th() {
     let mut shard = Shard::with_room();
-    shard.run(limit_changes(256));
+    shard.run(limit_kept_changes(256));
     shard.write_numbered_entries(256, |key| put_entry(key, ""));
     for kept in [257, 258, 256, 257] {
         shard.run(put_entry("a", ""));
@@ -89,9 +89,9 @@ fn changes_are_trimmed_to_the_limit_once_they_exceed_it_by_more_than_a_128th() {
 }
 
 #[test]
-fn expiries_displace_older_changes() {
+fn expiry_records_push_older_changes_out_of_a_limited_history() {
     let mut shard = Shard::with_room();
-    shard.run(limit_changes(2));
+    shard.run(limit_kept_changes(2));
     shard.write_numbered_entries(3, |key| expiring_after(100, put_entry(key, [7; 1_000])));
     shard.wait(100);
     shard.advance();
@@ -101,10 +101,10 @@ fn expiries_displace_older_changes() {
 }
 
 #[test]
-fn changes_deleted_during_an_expiry_count_towards_the_work_limit_of_advance() {
+fn changes_deleted_during_an_expiry_count_towards_the_work_limit_of_the_timer_command() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(4_000, |key| expiring_after(100, put_entry(key, "")));
-    shard.run(limit_changes(10));
+    shard.run(limit_kept_changes(10));
     let before = shard.state_header();
     shard.wait(100);
     shard.run(advance(512));
@@ -117,7 +117,7 @@ fn changes_deleted_during_an_expiry_count_towards_the_work_limit_of_advance() {
 fn after_the_limit_is_lowered_each_write_deletes_at_most_1024_changes() {
     let mut shard = Shard::with_room();
     shard.write_numbered_entries(3_000, |key| put_entry(key, ""));
-    for (operation, kept) in [(limit_changes(10), 1_976), (put_entry("a", ""), 953), (put_entry("a", ""), 10)] {
+    for (operation, kept) in [(limit_kept_changes(10), 1_976), (put_entry("a", ""), 953), (put_entry("a", ""), 10)] {
         shard.run(operation);
         assert_eq!(shard.state_header().changes, kept);
         audit(&shard.tables);

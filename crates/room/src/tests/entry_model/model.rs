@@ -50,7 +50,7 @@ impl Model {
         &self.changes[self.trimmed..]
     }
 
-    pub fn trimmed_to(&self) -> Revision {
+    pub fn last_trimmed_revision(&self) -> Revision {
         self.changes[..self.trimmed].last().map(|change| change.revision).unwrap_or_default()
     }
 
@@ -134,8 +134,8 @@ impl Model {
         let first_change = self.changes.iter().find(|change| change.revision > since && is_under_prefix(&change.key));
         if since > self.revision {
             Err(Refusal::RevisionAhead { revision: self.revision })
-        } else if since < self.trimmed_to() {
-            Err(Refusal::RevisionTooOld { kept_after: self.trimmed_to() })
+        } else if since < self.last_trimmed_revision() {
+            Err(Refusal::RevisionTooOld { kept_after: self.last_trimmed_revision() })
         } else if let Some(change) = first_change {
             Err(Refusal::PrefixChanged { revision: change.revision })
         } else if self.expired_keys().iter().any(is_under_prefix) {
@@ -199,14 +199,16 @@ impl Model {
     /// changes until the history is within the limits.
     fn trim(&mut self) {
         let StateLimits { max_changes, max_change_bytes, .. } = self.limits;
-        if self.keeps_more_than(max_changes + max_changes / 128, max_change_bytes + max_change_bytes / 128) {
-            while self.keeps_more_than(max_changes, max_change_bytes) {
+        if self
+            .change_history_exceeds_limits(max_changes + max_changes / 128, max_change_bytes + max_change_bytes / 128)
+        {
+            while self.change_history_exceeds_limits(max_changes, max_change_bytes) {
                 self.trimmed += 1;
             }
         }
     }
 
-    fn keeps_more_than(&self, count: u64, bytes: u64) -> bool {
+    fn change_history_exceeds_limits(&self, count: u64, bytes: u64) -> bool {
         let size = |stored: &StoredEntryChange| match &stored.change {
             EntryChange::Written(entry) => stored.key.as_bytes().len() + entry.encode().len(),
             EntryChange::Deleted | EntryChange::Expired => stored.key.as_bytes().len(),

@@ -53,7 +53,7 @@ impl Shard {
     }
 
     /// Advances the shard's clock by `ms`, by applying an empty log entry. Does not run the timers that become due.
-    pub fn move_applied_clock(&mut self, ms: u64) {
+    pub fn advance_clock_with_empty_entry(&mut self, ms: u64) {
         self.wait(ms);
         self.entry(Vec::new());
     }
@@ -95,7 +95,7 @@ pub fn delete_entry(key: &str) -> Operation {
 }
 
 /// Returns the fields that put, add and delete share.
-pub fn entry_write_of(operation: &mut Operation) -> &mut EntryWrite {
+pub fn common_entry_write_fields(operation: &mut Operation) -> &mut EntryWrite {
     match operation {
         Operation::PutEntry(PutEntry { write, .. })
         | Operation::AddToEntry(AddToEntry { write, .. })
@@ -105,21 +105,21 @@ pub fn entry_write_of(operation: &mut Operation) -> &mut EntryWrite {
 }
 
 pub fn only_if(condition: EntryCondition, mut operation: Operation) -> Operation {
-    entry_write_of(&mut operation).condition = Some(condition);
+    common_entry_write_fields(&mut operation).condition = Some(condition);
     operation
 }
 
-pub fn unchanged_since(prefix: &str, since: u64) -> EntryCondition {
+pub fn prefix_unchanged_condition(prefix: &str, since: u64) -> EntryCondition {
     EntryCondition::Unchanged { prefix: prefix.parse().unwrap(), since: Revision(since) }
 }
 
 pub fn returning_previous(mut operation: Operation) -> Operation {
-    entry_write_of(&mut operation).return_previous = true;
+    common_entry_write_fields(&mut operation).return_previous = true;
     operation
 }
 
 pub fn written_by(writer: &str, mut operation: Operation) -> Operation {
-    entry_write_of(&mut operation).writer = writer.parse().unwrap();
+    common_entry_write_fields(&mut operation).writer = writer.parse().unwrap();
     operation
 }
 
@@ -139,7 +139,7 @@ pub fn with_entry_header(name: &str, value: &str, mut operation: Operation) -> O
     operation
 }
 
-pub fn limit_entries(max: u64) -> Operation {
+pub fn set_max_entries_operation(max: u64) -> Operation {
     UpdateStateLimits { max_entries: Some(max), ..SAME_LIMITS }.into()
 }
 
@@ -147,7 +147,7 @@ pub fn limit_state_bytes(max: u64) -> Operation {
     UpdateStateLimits { max_bytes: Some(max), ..SAME_LIMITS }.into()
 }
 
-pub fn limit_changes(max: u64) -> Operation {
+pub fn limit_kept_changes(max: u64) -> Operation {
     UpdateStateLimits { max_changes: Some(max), ..SAME_LIMITS }.into()
 }
 

@@ -207,7 +207,7 @@ fn expired_item_is_not_delivered() {
 }
 
 #[test]
-fn lease_command_that_gives_up_skipping_expired_items_wakes_consumers_to_retry() {
+fn lease_command_that_hits_its_limit_of_skipped_expired_items_wakes_consumers_to_retry() {
     let mut shard = Shard::with_room();
     for _ in 0..3 {
         shard.run(send_with_same_options(&["short"; 100], || ttl(10)));

@@ -387,7 +387,7 @@ fn one_purge_discards_a_bounded_number_of_bytes() {
 }
 
 #[test]
-fn purge_of_items_with_options_stops_at_its_byte_limit() {
+fn purge_of_prioritized_or_delayed_items_stops_at_its_byte_limit() {
     let large = "x".repeat(1 << 20);
     let late = ItemOptions { not_before: NotBefore::After(500), ..ItemOptions::default() };
     for options in [priority(3), late] {

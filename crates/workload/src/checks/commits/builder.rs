@@ -2,8 +2,8 @@
 
 use super::timeline::Timeline;
 use crate::history::{
-    Commit, CommitEnding, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, Delivery,
-    Entry, Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitReply, CommitWatch, CommitWrite, Delivery, Entry,
+    FinalCommitRoomState, Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
 };
 
 /// Indexes of the commits in [`valid_history`].
@@ -51,7 +51,7 @@ pub fn valid_history() -> CommitHistory {
         deliveries: vec![delivery(1, 6), delivery(2, 7)],
         listings: vec![Listing { prefix: String::new(), acknowledged_before: 5, revision: 5, entries }],
         watches: vec![all_events.clone(), entry_events],
-        ending: Some(CommitEnding { queue_revision: 14, items_sent: 2, items_acked: 1, all_events }),
+        ending: Some(FinalCommitRoomState { queue_revision: 14, items_sent: 2, items_acked: 1, all_events }),
     }
 }
 
@@ -62,7 +62,7 @@ pub fn violations_after(check: fn(&Timeline<'_>) -> Vec<String>, change: impl Fn
     check(&Timeline::of(&history).unwrap()).join("\n")
 }
 
-pub fn ending(history: &mut CommitHistory) -> &mut CommitEnding {
+pub fn ending(history: &mut CommitHistory) -> &mut FinalCommitRoomState {
     history.ending.as_mut().unwrap()
 }
 

@@ -9,15 +9,15 @@ use super::timeline::{AppliedCommit, Timeline, first_difference};
 use crate::history::CommitWrite;
 
 pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
-    let mut found = compare_with_replies(timeline);
+    let mut found = check_applied_commits_against_replies(timeline);
     let difference = first_difference(&timeline.ending.all_events, timeline.expected_events.iter());
     found.extend(difference.map(|difference| format!("the final read of all events {difference}")));
     found.extend(timeline.applied.iter().filter_map(|applied| violated_condition(timeline, applied)));
-    found.extend(compare_with_queue(timeline));
+    found.extend(check_queue_matches_commits(timeline));
     found
 }
 
-fn compare_with_replies(timeline: &Timeline<'_>) -> Vec<String> {
+fn check_applied_commits_against_replies(timeline: &Timeline<'_>) -> Vec<String> {
     let mut found = Vec::new();
     let mut revisions = BTreeMap::new();
     for AppliedCommit { number, commit, first, last, .. } in &timeline.applied {
@@ -52,7 +52,7 @@ fn violated_condition(timeline: &Timeline<'_>, applied: &AppliedCommit<'_>) -> O
     })
 }
 
-fn compare_with_queue(timeline: &Timeline<'_>) -> Vec<String> {
+fn check_queue_matches_commits(timeline: &Timeline<'_>) -> Vec<String> {
     let (mut sends, mut acks) = (BTreeSet::new(), Vec::new());
     for applied in &timeline.applied {
         for (revision, write) in applied.writes() {

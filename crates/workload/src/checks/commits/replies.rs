@@ -4,7 +4,7 @@ use super::timeline::Timeline;
 use crate::history::CommitReply;
 
 /// Checks that a request that is sent again with the same request id gets the same revisions, or the same refusal.
-pub fn check_repeats(timeline: &Timeline<'_>) -> Vec<String> {
+pub fn check_retries_get_same_reply(timeline: &Timeline<'_>) -> Vec<String> {
     let differing = timeline.history.commits.iter().enumerate().filter_map(|(number, commit)| {
         let mut decisions = commit.decisions();
         let first = decisions.next()?;
@@ -46,11 +46,11 @@ mod tests {
     use super::*;
 
     fn violations_after_repeat(reply: CommitReply) -> String {
-        violations_after(check_repeats, |history| history.commits[FIRST_TRANSFER].replies.push(reply))
+        violations_after(check_retries_get_same_reply, |history| history.commits[FIRST_TRANSFER].replies.push(reply))
     }
 
     #[test]
-    fn repeat_may_return_the_same_revisions_or_fail_before_it_reaches_the_room() {
+    fn retried_commit_may_return_the_same_revisions_an_unknown_outcome_or_an_overload_error() {
         for reply in [committed(3, 5), unknown(), overloaded()] {
             assert_eq!(violations_after_repeat(reply), "");
         }
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn reply_that_overlaps_a_commit_with_an_unknown_outcome_is_a_violation() {
+    fn reply_claiming_a_revision_of_another_commit_with_unknown_outcome_is_a_violation() {
         let found = violations_after(check_revision_ranges, |history| {
             history.commits[WORK].replies = vec![unknown()];
             history.commits[REFUSED_WORK].replies = vec![committed(14, 17)];

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{Commit, CommitEnding, CommitEvent, CommitEventKind, CommitHistory, CommitWatch, CommitWrite};
+use crate::history::{
+    Commit, CommitEvent, CommitEventKind, CommitHistory, CommitWatch, CommitWrite, FinalCommitRoomState,
+};
 
 pub struct Timeline<'a> {
     pub history: &'a CommitHistory,
-    pub ending: &'a CommitEnding,
+    pub ending: &'a FinalCommitRoomState,
     /// The commits that took effect, in revision order.
     pub applied: Vec<AppliedCommit<'a>>,
     /// The events that the writes of `applied` must have caused.
@@ -32,7 +34,7 @@ impl<'a> Timeline<'a> {
     pub fn of(history: &'a CommitHistory) -> Option<Timeline<'a>> {
         let ending = history.ending.as_ref()?;
         let events = ending.all_events.batches.iter().flat_map(|batch| batch.events.iter().zip(&batch.times_ms));
-        let applied = events.filter_map(|(event, time_ms)| AppliedCommit::of_message(history, event, *time_ms));
+        let applied = events.filter_map(|(event, time_ms)| AppliedCommit::from_message_event(history, event, *time_ms));
         let mut timeline =
             Timeline { history, ending, applied: Vec::new(), expected_events: Vec::new(), writes: BTreeMap::new() };
         applied.for_each(|applied| timeline.replay(applied));
@@ -85,7 +87,7 @@ impl<'a> AppliedCommit<'a> {
     }
 
     /// Returns `None` unless the event is the message of a recorded commit.
-    fn of_message(history: &'a CommitHistory, event: &CommitEvent, time_ms: u64) -> Option<AppliedCommit<'a>> {
+    fn from_message_event(history: &'a CommitHistory, event: &CommitEvent, time_ms: u64) -> Option<AppliedCommit<'a>> {
         let CommitEventKind::Posted { commit: Some(number) } = event.kind else { return None };
         let commit = history.commits.get(number)?;
         let writes_before = commit.writes.iter().position(|write| *write == CommitWrite::PostMessage)?;

@@ -17,14 +17,15 @@ pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
             is_in_range && (is_entry || watch.method == WatchMethod::WatchRoom)
         };
         let difference = first_difference(watch, timeline.expected_events.iter().filter(is_watched));
-        let wrong = watch.protocol_errors.iter().cloned().chain(difference).chain(check_batches(watch));
+        let wrong =
+            watch.protocol_errors.iter().cloned().chain(difference).chain(find_commit_split_across_batches(watch));
         found.extend(wrong.map(|what| format!("watcher {}: {what}", watch.watcher)));
     }
     found
 }
 
 /// Describes the first commit that is spread over two batches, or whose batch has a cursor before the commit's end.
-fn check_batches(watch: &CommitWatch) -> Option<String> {
+fn find_commit_split_across_batches(watch: &CommitWatch) -> Option<String> {
     let mut batch_of_commit = BTreeMap::new();
     for (index, batch) in watch.batches.iter().enumerate() {
         for last in batch.events.iter().map(|event| event.commit_revision) {
@@ -66,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_in_two_batches_is_a_violation() {
+    fn commit_split_across_two_event_batches_is_a_violation() {
         let found = violations_after_change_of_watch(|watch| {
             watch.batches[1].events.truncate(2);
             watch.batches.insert(2, batch(5, vec![(5, written("b", 5))]));

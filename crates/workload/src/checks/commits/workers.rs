@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_for_an_earlier_delivery_is_a_violation_even_without_a_reply() {
+    fn commit_that_acks_an_outdated_delivery_is_a_violation_even_without_a_reply() {
         let found = violations_after(check_leases, |history| {
             history.commits[WORK].writes[3] = CommitWrite::Ack(Delivery { item: 1, attempt: 1 });
             history.commits[WORK].replies = vec![unknown()];

@@ -14,7 +14,7 @@ pub struct RevisionBounds {
 impl RevisionBounds {
     pub fn of(history: &History, room: usize) -> RevisionBounds {
         let (mut reached, mut found_later) = (Vec::new(), Vec::new());
-        for operation in history.of_room(room).filter(|operation| operation.call.is_on_state()) {
+        for operation in history.of_room(room).filter(|operation| operation.call.accesses_key_value_state()) {
             let (Some(answered), Some(revision)) = (operation.answered, operation.revision()) else { continue };
             reached.push((answered, revision));
             // A write that created a revision saw the room at the previous revision, so subtract one.
@@ -32,7 +32,7 @@ impl RevisionBounds {
     }
 
     /// Returns a revision that the room had reached before `time`.
-    pub fn lowest_at(&self, time: u64) -> u64 {
+    pub fn lowest_revision_at(&self, time: u64) -> u64 {
         let earlier = self.reached.partition_point(|(answered, _)| *answered < time);
         earlier.checked_sub(1).map_or(0, |index| self.reached[index].1)
     }
@@ -42,6 +42,6 @@ impl RevisionBounds {
         let answered = operation.answered.unwrap_or(u64::MAX);
         let first_later = self.found_later.partition_point(|(invoked, _)| *invoked <= answered);
         let highest = self.found_later.get(first_later).map_or(u64::MAX, |(_, revision)| *revision);
-        (self.lowest_at(operation.invoked), highest)
+        (self.lowest_revision_at(operation.invoked), highest)
     }
 }

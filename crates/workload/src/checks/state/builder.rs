@@ -32,7 +32,7 @@ pub fn delete() -> EntryWrite {
     EntryWrite { key: KEY.to_owned(), action: EntryAction::Delete, ttl_ms: None, if_revision: None }
 }
 
-pub fn if_at(revision: u64, write: EntryWrite) -> EntryWrite {
+pub fn with_revision_condition(revision: u64, write: EntryWrite) -> EntryWrite {
     EntryWrite { if_revision: Some(revision), ..write }
 }
 
@@ -50,7 +50,7 @@ impl StateBuilder {
         let changed = self.change(write.clone(), revision);
         let answer = match write.action {
             EntryAction::Put(_) => Answer::Done,
-            EntryAction::Add(_) => Answer::Added { sum: changed.stored_at(revision).unwrap().value.unwrap() },
+            EntryAction::Add(_) => Answer::Added { sum: changed.entry_at_revision(revision).unwrap().value.unwrap() },
             EntryAction::Delete => Answer::Deleted { existed: true },
         };
         changed.call(write, Outcome::Ok { revision, answer })
@@ -69,7 +69,8 @@ impl StateBuilder {
 
     /// Appends the entry change that `write` makes, but does not record the write itself as a client operation.
     pub fn change(self, write: EntryWrite, revision: u64) -> StateBuilder {
-        let kind = effect(&write, self.stored_at(revision), revision, self.time_ms).expect("the write makes a change");
+        let kind =
+            effect(&write, self.entry_at_revision(revision), revision, self.time_ms).expect("the write makes a change");
         self.push_change(kind, revision)
     }
 
@@ -94,7 +95,7 @@ impl StateBuilder {
     pub fn watcher(mut self, snapshot_revision: u64, complete_to: u64) -> StateBuilder {
         let is_received = |change: &&EntryChange| (snapshot_revision + 1..=complete_to).contains(&change.revision);
         let changes = self.changes.iter().filter(is_received).cloned().collect();
-        let snapshot = self.stored_at(snapshot_revision).into_iter().cloned().collect();
+        let snapshot = self.entry_at_revision(snapshot_revision).into_iter().cloned().collect();
         let span = WatchSpan { snapshot_revision, snapshot, changes, complete_to, ..WatchSpan::default() };
         self.watches.push(Watch { spans: vec![span], ..Watch::default() });
         self
@@ -115,7 +116,8 @@ impl StateBuilder {
     }
 
     fn read(mut self, call: Call, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
-        let entries = entry_revision.map(|written| self.stored_at(written).unwrap().clone()).into_iter().collect();
+        let entries =
+            entry_revision.map(|written| self.entry_at_revision(written).unwrap().clone()).into_iter().collect();
         self.operations.push((call, Outcome::Ok { revision, answer: Answer::Entries { entries } }));
         self
     }
@@ -125,7 +127,7 @@ impl StateBuilder {
         self
     }
 
-    fn stored_at(&self, revision: u64) -> Option<&Entry> {
+    fn entry_at_revision(&self, revision: u64) -> Option<&Entry> {
         self.changes.iter().rfind(|change| change.revision <= revision)?.entry()
     }
 }

@@ -84,7 +84,7 @@ impl<'a> FailedCondition<'a> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{StateBuilder, delete, if_at, put, with_ttl};
+    use super::super::builder::{StateBuilder, delete, put, with_revision_condition, with_ttl};
     use super::*;
 
     fn violations(builder: StateBuilder) -> usize {
@@ -97,38 +97,62 @@ mod tests {
 
     #[test]
     fn failure_that_names_the_present_revision_is_valid() {
-        assert_eq!(violations(written().fail(if_at(2, put(3)), 4).fail(if_at(0, put(4)), 4).write(put(5), 5)), 0);
-        assert_eq!(violations(written().write(delete(), 5).fail(if_at(4, put(3)), 0)), 0);
+        assert_eq!(
+            violations(
+                written()
+                    .fail(with_revision_condition(2, put(3)), 4)
+                    .fail(with_revision_condition(0, put(4)), 4)
+                    .write(put(5), 5)
+            ),
+            0
+        );
+        assert_eq!(violations(written().write(delete(), 5).fail(with_revision_condition(4, put(3)), 0)), 0);
     }
 
     #[test]
     fn failure_of_a_condition_that_holds_or_of_a_write_without_one_is_a_violation() {
-        assert_eq!(violations(written().fail(if_at(4, put(3)), 4)), 1);
+        assert_eq!(violations(written().fail(with_revision_condition(4, put(3)), 4)), 1);
         assert_eq!(violations(written().fail(put(3), 4)), 1);
     }
 
     #[test]
-    fn failure_that_names_a_replaced_unwritten_or_later_revision_is_a_violation() {
+    fn failed_condition_reporting_a_revision_the_entry_did_not_have_then_is_a_violation() {
         for named in [2, 3, 5] {
-            assert_eq!(violations(written().fail(if_at(4, put(3)), named).write(put(5), 5)), 1, "{named}");
+            assert_eq!(
+                violations(written().fail(with_revision_condition(4, put(3)), named).write(put(5), 5)),
+                1,
+                "{named}"
+            );
         }
     }
 
     #[test]
-    fn failure_may_name_a_change_that_no_reply_has_shown_yet() {
-        assert_eq!(violations(written().change(put(7), 5).fail(if_at(4, put(3)), 5).get(5, Some(5))), 0);
-        assert_eq!(violations(written().change(delete(), 5).fail(if_at(4, put(3)), 0).write(put(5), 6)), 0);
+    fn failed_condition_may_report_a_revision_that_no_earlier_reply_has_shown() {
+        assert_eq!(
+            violations(written().change(put(7), 5).fail(with_revision_condition(4, put(3)), 5).get(5, Some(5))),
+            0
+        );
+        assert_eq!(
+            violations(written().change(delete(), 5).fail(with_revision_condition(4, put(3)), 0).write(put(5), 6)),
+            0
+        );
     }
 
     #[test]
-    fn stored_entry_counts_as_absent_only_with_a_time_to_live() {
-        assert_eq!(violations(written().fail(if_at(4, put(3)), 0).get(4, Some(4))), 1);
-        assert_eq!(violations(written().write(with_ttl(put(3)), 5).fail(if_at(5, put(4)), 0).get(5, None)), 0);
+    fn condition_may_treat_a_stored_entry_as_absent_only_if_the_entry_has_a_time_to_live() {
+        assert_eq!(violations(written().fail(with_revision_condition(4, put(3)), 0).get(4, Some(4))), 1);
+        assert_eq!(
+            violations(written().write(with_ttl(put(3)), 5).fail(with_revision_condition(5, put(4)), 0).get(5, None)),
+            0
+        );
     }
 
     #[test]
-    fn failure_among_dropped_changes_is_not_compared_with_them() {
-        let builder = written().fail(if_at(2, put(3)), 4).write(delete(), 5).fail(if_at(4, put(4)), 0);
+    fn failed_condition_is_not_checked_where_the_change_history_was_trimmed() {
+        let builder = written()
+            .fail(with_revision_condition(2, put(3)), 4)
+            .write(delete(), 5)
+            .fail(with_revision_condition(4, put(4)), 0);
         assert_eq!(violations(builder.write(put(5), 6).drop_changes_up_to(5)), 0);
     }
 }

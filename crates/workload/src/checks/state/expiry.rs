@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 
 use super::bounds::RevisionBounds;
 use super::conditions::FailedCondition;
-use super::or_nothing;
+use super::format_or_say_nothing;
 use super::reads::Read;
 use super::timeline::Timeline;
 use crate::checks::order::told;
 use crate::history::{ChangeKind, Entry, EntryChange, History};
 
 /// The first reply that showed that a stored entry had expired.
-struct FirstAbsence<'a> {
+struct FirstExpiryObservation<'a> {
     entry: &'a Entry,
     answered: u64,
     /// Description of the read or the write.
@@ -26,9 +26,10 @@ struct FirstAbsence<'a> {
 pub fn check(history: &History, room: usize) -> Vec<String> {
     let timeline = Timeline::of(history, room);
     let reads = Read::all(history, room);
-    let absences = first_absences(history, room, &timeline, &reads);
-    let mut found: Vec<String> = timeline.changes.values().filter_map(|change| check_time(&timeline, change)).collect();
-    for FirstAbsence { entry, reader, .. } in absences.values() {
+    let absences = first_replies_showing_each_expiry(history, room, &timeline, &reads);
+    let mut found: Vec<String> =
+        timeline.changes.values().filter_map(|change| check_expiry_matches_entry_time(&timeline, change)).collect();
+    for FirstExpiryObservation { entry, reader, .. } in absences.values() {
         if let Some(next) = timeline.next_change(&entry.key, entry.revision)
             && next.kind != ChangeKind::Expired
             && timeline.is_complete(entry.revision, next.revision)
@@ -53,17 +54,17 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// For each entry with a time to live, returns the first reply that showed the entry to have expired. The map is keyed
 /// by the entry's revision.
-fn first_absences<'a>(
+fn first_replies_showing_each_expiry<'a>(
     history: &'a History,
     room: usize,
     timeline: &Timeline<'a>,
     reads: &[Read<'a>],
-) -> BTreeMap<u64, FirstAbsence<'a>> {
+) -> BTreeMap<u64, FirstExpiryObservation<'a>> {
     let mut all = Vec::new();
     for read in reads {
-        for (returned, stored) in read.returned_and_stored(timeline) {
+        for (returned, stored) in read.returned_and_stored_entries(timeline) {
             if let (None, Some(entry)) = (returned, stored) {
-                all.push(FirstAbsence { entry, answered: read.answered, reader: read.to_string() });
+                all.push(FirstExpiryObservation { entry, answered: read.answered, reader: read.to_string() });
             }
         }
     }
@@ -72,7 +73,7 @@ fn first_absences<'a>(
         if let (Some(entry), Some(answered)) =
             (failure.entry_that_must_have_expired(timeline, &bounds), failure.operation.answered)
         {
-            all.push(FirstAbsence { entry, answered, reader: told(failure.operation) });
+            all.push(FirstExpiryObservation { entry, answered, reader: told(failure.operation) });
         }
     }
     all.sort_by_key(|absence| absence.answered);
@@ -84,15 +85,16 @@ fn first_absences<'a>(
 }
 
 /// Checks that a change is an expiry if and only if the previously stored entry had reached its expiry time.
-fn check_time(timeline: &Timeline<'_>, change: &EntryChange) -> Option<String> {
-    let previous = timeline.stored_before(change).ok()?;
+fn check_expiry_matches_entry_time(timeline: &Timeline<'_>, change: &EntryChange) -> Option<String> {
+    let previous = timeline.entry_before_change(change).ok()?;
     let was_over = previous.and_then(|entry| entry.expire_time_ms).is_some_and(|time_ms| time_ms <= change.time_ms);
-    (was_over != (change.kind == ChangeKind::Expired)).then(|| format!("{change} follows {}", or_nothing(previous)))
+    (was_over != (change.kind == ChangeKind::Expired))
+        .then(|| format!("{change} follows {}", format_or_say_nothing(previous)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{StateBuilder, TTL_MS, delete, if_at, put, with_ttl};
+    use super::super::builder::{StateBuilder, TTL_MS, delete, put, with_revision_condition, with_ttl};
     use super::*;
 
     fn violations(builder: StateBuilder) -> usize {
@@ -104,28 +106,28 @@ mod tests {
     }
 
     fn renewal() -> crate::history::EntryWrite {
-        if_at(1, with_ttl(put(2)))
+        with_revision_condition(1, with_ttl(put(2)))
     }
 
     #[test]
-    fn entry_that_stays_absent_until_its_removal_is_valid() {
+    fn entry_seen_as_absent_from_its_expiry_until_its_removal_is_not_a_violation() {
         let absent = locked().get(1, Some(1)).get(1, None).fail(renewal(), 0).list("", 1, None);
-        assert_eq!(violations(absent.expire(2).write(if_at(0, put(3)), 3).get(3, Some(3))), 0);
+        assert_eq!(violations(absent.expire(2).write(with_revision_condition(0, put(3)), 3).get(3, Some(3))), 0);
     }
 
     #[test]
-    fn renewal_before_any_absence_is_valid() {
+    fn renewing_an_entry_before_any_read_finds_it_expired_is_valid() {
         assert_eq!(violations(locked().get(1, Some(1)).write(renewal(), 2).get(2, Some(2))), 0);
     }
 
     #[test]
     fn seeing_an_entry_after_a_read_found_it_absent_is_a_violation() {
         assert_eq!(violations(locked().get(1, None).get(1, Some(1))), 1);
-        assert_eq!(violations(locked().list("", 1, None).fail(if_at(0, put(2)), 1)), 1);
+        assert_eq!(violations(locked().list("", 1, None).fail(with_revision_condition(0, put(2)), 1)), 1);
     }
 
     #[test]
-    fn read_that_overlaps_the_first_absence_may_see_the_entry() {
+    fn read_concurrent_with_the_first_read_that_lacks_the_entry_may_still_see_it() {
         let mut history = locked().get(1, None).get(1, Some(1)).end();
         history.operations[2].invoked = history.operations[1].invoked;
         assert_eq!(check(&history, 0), Vec::<String>::new());
@@ -141,14 +143,14 @@ mod tests {
     }
 
     #[test]
-    fn renewal_or_deletion_after_an_absence_is_a_violation() {
+    fn renewing_or_deleting_an_entry_that_was_already_seen_as_absent_is_a_violation() {
         assert_eq!(violations(locked().get(1, None).write(renewal(), 2)), 1);
-        assert_eq!(violations(locked().fail(if_at(1, put(3)), 0).write(renewal(), 2)), 1);
+        assert_eq!(violations(locked().fail(with_revision_condition(1, put(3)), 0).write(renewal(), 2)), 1);
         assert_eq!(violations(locked().get(1, None).write(delete(), 2)), 1);
     }
 
     #[test]
-    fn write_after_an_absence_is_valid_if_the_expiry_may_be_among_dropped_changes() {
+    fn rewriting_an_expired_entry_is_valid_if_the_room_may_have_discarded_the_expiry_change() {
         let builder = StateBuilder::begin().write(with_ttl(put(1)), 2).get(2, None).expire(3).write(put(2), 4);
         assert_eq!(violations(builder.watcher(1, 2).drop_changes_up_to(3)), 0);
     }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use super::or_nothing;
+use super::format_or_say_nothing;
 use super::timeline::Timeline;
 use crate::checks::order::told;
 use crate::history::{Answer, Call, Entry, History, Operation, WatchSpan};
@@ -20,13 +20,13 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         if !is_sorted || !read.entries.iter().all(|entry| read.selects(&entry.key)) {
             found.push(format!("{read}: its keys are repeated, out of order or not requested"));
         }
-        for (returned, stored) in read.returned_and_stored(&timeline) {
+        for (returned, stored) in read.returned_and_stored_entries(&timeline) {
             let may_have_expired = returned.is_none() && stored.is_some_and(|entry| entry.expire_time_ms.is_some());
             if returned != stored && !may_have_expired {
                 found.push(format!(
                     "{read}: it has {} where the room has {}",
-                    or_nothing(returned),
-                    or_nothing(stored)
+                    format_or_say_nothing(returned),
+                    format_or_say_nothing(stored)
                 ));
             }
         }
@@ -50,7 +50,7 @@ enum Source<'a> {
 
 impl<'a> Read<'a> {
     pub fn all(history: &'a History, room: usize) -> Vec<Read<'a>> {
-        let mut reads: Vec<Read<'a>> = history.of_room(room).filter_map(Read::of_operation).collect();
+        let mut reads: Vec<Read<'a>> = history.of_room(room).filter_map(Read::from_operation).collect();
         for watch in history.watches_of_room(room) {
             reads.extend(watch.spans.iter().map(|span| Read {
                 source: Source::Snapshot { watcher: watch.watcher, span },
@@ -63,7 +63,7 @@ impl<'a> Read<'a> {
         reads
     }
 
-    fn of_operation(operation: &'a Operation) -> Option<Read<'a>> {
+    fn from_operation(operation: &'a Operation) -> Option<Read<'a>> {
         let Answer::Entries { entries } = operation.answer()? else { return None };
         let (invoked, answered, revision) = (operation.invoked, operation.answered?, operation.revision()?);
         Some(Read { source: Source::Operation(operation), invoked, answered, revision, entries })
@@ -82,7 +82,7 @@ impl<'a> Read<'a> {
 
     /// Returns, for each selected key, the entry that the read returned and the entry that was stored at the read's
     /// revision. Leaves out the keys whose latest change is not known.
-    pub fn returned_and_stored(&self, timeline: &Timeline<'a>) -> Vec<(Option<&'a Entry>, Option<&'a Entry>)> {
+    pub fn returned_and_stored_entries(&self, timeline: &Timeline<'a>) -> Vec<(Option<&'a Entry>, Option<&'a Entry>)> {
         let entries = self.entries;
         let keys: BTreeSet<&str> = timeline.keys().chain(entries.iter().map(|entry| entry.key.as_str())).collect();
         let compare = |key: &str| {
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn stale_early_missing_or_deleted_entry_is_a_violation() {
+    fn read_of_an_outdated_future_or_deleted_entry_or_that_misses_an_entry_is_a_violation() {
         for (revision, entry) in [(4, Some(2)), (3, Some(4)), (4, None), (6, Some(4)), (1, Some(2))] {
             assert_eq!(violations(written().get(revision, entry)), 1, "{entry:?} at {revision}");
             assert_eq!(violations(written().list("", revision, entry)), 1, "{entry:?} at {revision}");
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn read_among_dropped_changes_is_not_checked() {
+    fn read_is_not_checked_where_the_change_history_was_trimmed() {
         assert_eq!(violations(written().get(5, Some(4)).drop_changes_up_to(4)), 0);
     }
 }

@@ -61,7 +61,7 @@ impl<'a> Timeline<'a> {
     }
 
     /// Returns the entry that the key of `change` held just before the change.
-    pub fn stored_before(&self, change: &EntryChange) -> Result<Option<&'a Entry>, UnknownChanges> {
+    pub fn entry_before_change(&self, change: &EntryChange) -> Result<Option<&'a Entry>, UnknownChanges> {
         self.stored_at(&change.key, change.revision.saturating_sub(1))
     }
 
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dropped_changes_are_known_only_where_a_watcher_of_all_keys_received_them() {
+    fn trimmed_history_is_known_only_for_revisions_that_a_watcher_of_all_keys_received() {
         let written = StateBuilder::begin().write(put(1), 2).write(put(2), 4).write(put(3), 6).write(put(4), 8);
         let mut history = written.watcher(3, 5).drop_changes_up_to(6).end();
         let stored = |history: &History, revision| {

@@ -7,7 +7,7 @@
 //! snapshots.
 
 use super::bounds::RevisionBounds;
-use super::or_nothing;
+use super::format_or_say_nothing;
 use super::timeline::Timeline;
 use crate::history::{EntryChange, History, WatchSpan};
 
@@ -22,7 +22,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
             let WatchSpan { prefix, snapshot_revision, complete_to, .. } = span;
             let who =
                 format!("watcher {} of {prefix:?}, revisions {snapshot_revision} to {complete_to}", watch.watcher);
-            let reached = bounds.lowest_at(span.opened).max(earlier_cursor);
+            let reached = bounds.lowest_revision_at(span.opened).max(earlier_cursor);
             if *snapshot_revision < reached {
                 found.push(format!("{who}: the room had reached revision {reached} before the snapshot"));
             }
@@ -49,7 +49,7 @@ fn first_difference(timeline: &Timeline<'_>, span: &WatchSpan) -> Option<String>
     let mut pairs = (0..span.changes.len().max(expected.len()))
         .map(|index| (span.changes.get(index), expected.get(index).copied()));
     let (received, expected) = pairs.find(|(received, expected)| received != expected)?;
-    Some(format!("it received {} instead of {}", or_nothing(received), or_nothing(expected)))
+    Some(format!("it received {} instead of {}", format_or_say_nothing(received), format_or_say_nothing(expected)))
 }
 
 #[cfg(test)]
@@ -94,20 +94,20 @@ mod tests {
     }
 
     #[test]
-    fn missing_a_dropped_change_that_another_watcher_received_is_a_violation() {
+    fn watcher_missing_a_change_that_another_received_is_a_violation_even_after_trimming() {
         let watched = written().watcher(1, 9).watcher(1, 9).drop_changes_up_to(8);
         assert_eq!(violations_after(watched, |span| span.changes.truncate(3)), 1);
     }
 
     #[test]
-    fn gap_is_a_violation_if_the_room_keeps_the_changes() {
+    fn watch_gap_is_a_violation_if_the_room_still_stores_the_skipped_changes() {
         let watched = || written().watcher(8, 8).drop_changes_up_to(4);
         assert_eq!(violations_after(watched(), |span| span.gap_after = Some(3)), 0);
         assert_eq!(violations_after(watched(), |span| span.gap_after = Some(4)), 1);
     }
 
     #[test]
-    fn snapshot_older_than_a_reply_before_its_stream_is_a_violation() {
+    fn snapshot_older_than_a_reply_received_before_the_watch_began_is_a_violation() {
         assert_eq!(violations_after(written().watcher(6, 9), |span| span.opened = u64::MAX), 0);
         assert_eq!(violations_after(written().watcher(5, 9), |span| span.opened = u64::MAX), 1);
     }

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::bounds::RevisionBounds;
-use super::or_nothing;
+use super::format_or_say_nothing;
 use super::timeline::Timeline;
 use crate::checks::order::told;
 use crate::history::{Answer, Call, ChangeKind, Entry, EntryAction, EntryChange, EntryWrite, History, Operation};
@@ -26,7 +26,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         .collect();
     let (mut found, mut acknowledged) = (Vec::new(), BTreeSet::new());
     for (operation, write) in &writes {
-        found.extend(check_acknowledged(&timeline, operation, write));
+        found.extend(check_acknowledged_write(&timeline, operation, write));
         acknowledged.extend(operation.revision().filter(|_| operation.certainly_created_revision()));
     }
     let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
@@ -37,15 +37,15 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         if change.kind == ChangeKind::Expired || acknowledged.contains(&change.revision) {
             continue;
         }
-        let Ok(previous) = timeline.stored_before(change) else { continue };
+        let Ok(previous) = timeline.entry_before_change(change) else { continue };
         let cause = unknown.iter().position(|(operation, write)| {
-            explains(write, previous, change) && bounds.lowest_at(operation.invoked) < change.revision
+            explains(write, previous, change) && bounds.lowest_revision_at(operation.invoked) < change.revision
         });
         match cause {
             Some(index) => {
                 unknown.remove(index);
             }
-            None => found.push(describe_unexplained(&writes, previous, change)),
+            None => found.push(describe_unexplained_change(&writes, previous, change)),
         }
     }
     found
@@ -53,14 +53,15 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 
 /// Compares an acknowledged write with the change recorded at its revision, and describes any mismatch. Returns `None`
 /// if they match, or if the write was not acknowledged.
-fn check_acknowledged(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
+fn check_acknowledged_write(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
     let revision = operation.revision()?;
     if !operation.certainly_created_revision() {
         // The write is a delete that found no entry. Such a delete still removes an expired entry, so the key must have
         // no stored entry afterwards.
         let stored = timeline.stored_at(&write.key, revision).ok().flatten();
         let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;
-        return (!is_valid).then(|| format!("{}, where the room has {}", told(operation), or_nothing(stored)));
+        return (!is_valid)
+            .then(|| format!("{}, where the room has {}", told(operation), format_or_say_nothing(stored)));
     }
     let Some(change) = timeline.changes.get(&revision) else {
         let is_lost = timeline.is_complete(revision.saturating_sub(1), revision);
@@ -71,9 +72,9 @@ fn check_acknowledged(timeline: &Timeline<'_>, operation: &Operation, write: &En
     {
         return Some(format!("{}, where the room has {change}", told(operation)));
     }
-    let previous = timeline.stored_before(change).ok()?;
+    let previous = timeline.entry_before_change(change).ok()?;
     (!explains(write, previous, change))
-        .then(|| format!("{}, where the room has {change}, after {}", told(operation), or_nothing(previous)))
+        .then(|| format!("{}, where the room has {change}, after {}", told(operation), format_or_say_nothing(previous)))
 }
 
 /// True if `write`, applied to the entry `previous`, causes exactly `change`.
@@ -105,7 +106,7 @@ pub(super) fn effect(write: &EntryWrite, previous: Option<&Entry>, revision: u64
 
 /// Describes a change of an entry that no write explains. If a put or add would have produced the same value, the
 /// description names that write.
-fn describe_unexplained(writes: &[Write<'_>], previous: Option<&Entry>, change: &EntryChange) -> String {
+fn describe_unexplained_change(writes: &[Write<'_>], previous: Option<&Entry>, change: &EntryChange) -> String {
     let value = change.entry().and_then(|entry| entry.value);
     let previous_value = previous.and_then(|previous| previous.value).unwrap_or(0);
     let has_same_number = |write: &EntryWrite| match write.action {
@@ -115,12 +116,12 @@ fn describe_unexplained(writes: &[Write<'_>], previous: Option<&Entry>, change: 
     };
     let similar = writes.iter().find(|(_, write)| write.key == change.key && has_same_number(write));
     let similar = similar.map(|(operation, _)| format!("; its number is that of {}", told(operation)));
-    format!("no write explains {change}, after {}{}", or_nothing(previous), similar.unwrap_or_default())
+    format!("no write explains {change}, after {}{}", format_or_say_nothing(previous), similar.unwrap_or_default())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::builder::{StateBuilder, add, delete, if_at, put, with_ttl};
+    use super::super::builder::{StateBuilder, add, delete, put, with_revision_condition, with_ttl};
     use super::*;
     use crate::checks::builder::{done, refused, unknown};
     use crate::history::Outcome;
@@ -134,14 +135,17 @@ mod tests {
     }
 
     #[test]
-    fn writes_that_follow_from_the_previous_change_are_valid() {
-        let builder = StateBuilder::begin().write(if_at(0, put(1)), 2).write(if_at(2, put(2)), 5).write(delete(), 6);
+    fn writes_consistent_with_the_previous_change_of_their_entry_are_valid() {
+        let builder = StateBuilder::begin()
+            .write(with_revision_condition(0, put(1)), 2)
+            .write(with_revision_condition(2, put(2)), 5)
+            .write(delete(), 6);
         let builder = builder.call(delete(), nothing_deleted(7)).write(with_ttl(add(3)), 8).write(add(4), 9);
-        assert_eq!(violations(builder.expire(11).write(if_at(0, add(5)), 12)), 0);
+        assert_eq!(violations(builder.expire(11).write(with_revision_condition(0, add(5)), 12)), 0);
     }
 
     #[test]
-    fn acknowledged_write_without_a_change_is_a_violation_unless_the_room_dropped_it() {
+    fn acknowledged_write_missing_from_the_changes_is_a_violation_unless_they_were_trimmed() {
         let lost = || StateBuilder::begin().call(put(1), done(2));
         assert_eq!(violations(lost()), 1);
         assert_eq!(violations(lost().drop_changes_up_to(2)), 0);
@@ -150,11 +154,14 @@ mod tests {
     }
 
     #[test]
-    fn write_that_succeeds_against_its_condition_is_a_violation() {
+    fn write_that_succeeds_although_its_condition_is_false_is_a_violation() {
         let written = || StateBuilder::begin().write(put(1), 1).write(put(2), 2);
-        assert_eq!(violations(written().write(if_at(1, put(3)), 3)), 1);
-        assert_eq!(violations(written().write(if_at(0, put(3)), 3)), 1);
-        assert_eq!(violations(written().write(with_ttl(put(3)), 3).expire(4).write(if_at(3, put(4)), 5)), 1);
+        assert_eq!(violations(written().write(with_revision_condition(1, put(3)), 3)), 1);
+        assert_eq!(violations(written().write(with_revision_condition(0, put(3)), 3)), 1);
+        assert_eq!(
+            violations(written().write(with_ttl(put(3)), 3).expire(4).write(with_revision_condition(3, put(4)), 5)),
+            1
+        );
     }
 
     #[test]
@@ -167,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn delete_that_misses_a_stored_entry_is_a_violation() {
+    fn delete_that_reports_a_stored_entry_as_absent_is_a_violation() {
         assert_eq!(violations(StateBuilder::begin().write(put(1), 1).call(delete(), nothing_deleted(1))), 1);
     }
 
@@ -195,17 +202,17 @@ mod tests {
     }
 
     #[test]
-    fn each_deletion_needs_its_own_delete_with_unknown_outcome() {
+    fn more_unexplained_deletions_than_delete_calls_with_unknown_outcome_are_a_violation() {
         let doubtful = StateBuilder::begin().write(put(1), 1).call(delete(), unknown());
-        let doubtful = doubtful.call(if_at(1, delete()), unknown());
+        let doubtful = doubtful.call(with_revision_condition(1, delete()), unknown());
         let twice = doubtful.change(delete(), 2).write(put(2), 3).change(delete(), 4);
         assert_eq!(violations(twice.clone()), 0);
         assert_eq!(violations(twice.write(put(3), 5).change(delete(), 6)), 1);
     }
 
     #[test]
-    fn write_after_dropped_changes_is_not_compared_with_them() {
+    fn write_is_not_checked_against_earlier_changes_that_the_room_no_longer_retains() {
         let builder = StateBuilder::begin().write(add(1), 1).call(add(2), unknown()).change(add(2), 2);
-        assert_eq!(violations(builder.write(if_at(2, add(3)), 3).drop_changes_up_to(1)), 0);
+        assert_eq!(violations(builder.write(with_revision_condition(2, add(3)), 3).drop_changes_up_to(1)), 0);
     }
 }

@@ -8,7 +8,7 @@ use conclave_proto::v1::ListEntriesRequest;
 use tokio::time::{sleep, timeout};
 
 use super::requests::{commit_by_call, commit_in_session};
-use super::{ROOM_NAME, may_commit, next_turn};
+use super::{ROOM_NAME, is_below_commit_limit, next_turn};
 use crate::history::{Commit, CommitReply, CommitWrite, Entry, Listing};
 use crate::load::actor::{ANSWER_WITHIN, Actor};
 use crate::load::state::{records, wait_until_state_is_served};
@@ -35,7 +35,7 @@ pub async fn transfer_by_calls(mut actor: Actor) {
 pub async fn transfer_in_session(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     let mut accounts = Vec::new();
-    while may_commit(&actor)
+    while is_below_commit_limit(&actor)
         && let Some(attached) = actor.attach().await
     {
         while next_turn(&mut actor).await {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::{ROOM_NAME, commit_number_in};
 use crate::history::{CommitEvent, CommitEventKind, CommitWatch, Entry, Listing, WatchMethod, WatchedBatch};
 use crate::load::actor::{ANSWER_WITHIN, Actor};
-use crate::load::reply::denies_earlier_revision;
+use crate::load::reply::indicates_lost_revision;
 use crate::load::state::{records, wait_until_state_is_served};
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
@@ -40,7 +40,7 @@ pub async fn watch(mut actor: Actor, method: WatchMethod) {
             }
         };
         let ended = tokio::select! { ended = listening => ended, () = stopped => return };
-        if let Some(error) = ended.err().filter(|error| cursor > 0 && denies_earlier_revision(error)) {
+        if let Some(error) = ended.err().filter(|error| cursor > 0 && indicates_lost_revision(error)) {
             let error = format!("a stream that was opened after revision {cursor} failed: {error}");
             actor.recorder.update_commits(|history| history.watches[index].protocol_errors.push(error));
         }

@@ -13,7 +13,7 @@ use tonic::Code;
 use super::records;
 use crate::history::{Answer, Call, EntryAction, EntryWrite};
 use crate::load::actor::{Actor, Attached};
-use crate::load::reply::{CallResult, revision_in};
+use crate::load::reply::{CallResult, revision_from_error};
 
 /// The revision and the answer of a successful request.
 type Reply = (u64, Answer);
@@ -63,7 +63,7 @@ pub async fn get(actor: &Actor, route: Route<'_>, key: &str) -> CallResult<Reply
             Ok(read) => {
                 Ok((read.revision, Answer::Entries { entries: read.entry.iter().map(records::entry).collect() }))
             }
-            Err(error) => match revision_in(&error, ErrorReason::EntryNotFound) {
+            Err(error) => match revision_from_error(&error, ErrorReason::EntryNotFound) {
                 Some(revision) => Ok((revision, Answer::Entries { entries: Vec::new() })),
                 None => Err(error),
             },

@@ -13,7 +13,7 @@ use super::{FEW_CHANGES, SLOT_PREFIX, records, wait_until_state_is_served};
 use crate::history::{Entry, Watch, WatchSpan};
 use crate::load::actor::Actor;
 use crate::load::recorder::Watching;
-use crate::load::reply::denies_earlier_revision;
+use crate::load::reply::indicates_lost_revision;
 
 /// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
@@ -29,7 +29,7 @@ const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
 pub async fn watch_by_stream(actor: Actor) {
     let mut watcher = Watcher::start(actor, STREAM_LEAVE_PERCENT).await;
     while watcher.actor.turn().await {
-        let (prefix, after_revision) = watcher.next_start();
+        let (prefix, after_revision) = watcher.prepare_to_open_stream();
         let parent = watcher.actor.name.clone();
         let request = WatchEntriesRequest { parent, prefix, after_revision, ..Default::default() };
         let stopped = watcher.actor.stopped();
@@ -40,7 +40,7 @@ pub async fn watch_by_stream(actor: Actor) {
             Ok::<(), ClientError>(())
         };
         let ended = tokio::select! { ended = listening => ended, () = stopped => return };
-        watcher.choose_how_to_return(ended, "").await;
+        watcher.choose_how_to_resume_watch(ended, "").await;
     }
 }
 
@@ -48,7 +48,7 @@ pub async fn watch_by_stream(actor: Actor) {
 pub async fn watch_in_session(actor: Actor) {
     let mut watcher = Watcher::start(actor, SESSION_LEAVE_PERCENT).await;
     while let Some(attached) = watcher.actor.attach().await {
-        let (prefix, after_revision) = watcher.next_start();
+        let (prefix, after_revision) = watcher.prepare_to_open_stream();
         let resource = format!("{}/state", watcher.actor.name);
         let request = Subscribe { resource, prefix, after_revision, ..Default::default() };
         let stopped = watcher.actor.stopped();
@@ -60,7 +60,7 @@ pub async fn watch_in_session(actor: Actor) {
         let ended = tokio::select! { ended = listening => ended, () = stopped => Ok(()) };
         attached.close().await;
         let prefix = *watcher.actor.dice.pick(&["", SLOT_PREFIX]);
-        watcher.choose_how_to_return(ended, prefix).await;
+        watcher.choose_how_to_resume_watch(ended, prefix).await;
     }
 }
 
@@ -80,7 +80,7 @@ impl Watcher {
 
     /// Records the time at which the next watch stream is opened. Returns the key prefix to watch and the revision to
     /// start after.
-    fn next_start(&mut self) -> (String, u64) {
+    fn prepare_to_open_stream(&mut self) -> (String, u64) {
         self.position.opened = self.actor.recorder.now();
         (self.position.prefix.to_owned(), self.position.cursor.unwrap_or(0))
     }
@@ -97,9 +97,9 @@ impl Watcher {
     /// Chooses how the watcher continues after its stream has ended. After an error, the watcher resumes at once. If
     /// the watcher closed the stream itself, it randomly resumes at once, resumes after a long pause, or discards its
     /// cursor and watches `next_prefix` from a snapshot.
-    async fn choose_how_to_return(&mut self, ended: Result<(), ClientError>, next_prefix: &'static str) {
+    async fn choose_how_to_resume_watch(&mut self, ended: Result<(), ClientError>, next_prefix: &'static str) {
         match (ended, self.actor.dice.roll(4)) {
-            (Err(error), _) if denies_earlier_revision(&error) => {
+            (Err(error), _) if indicates_lost_revision(&error) => {
                 let error = format!("after revision {:?}: {error}", self.position.cursor);
                 self.actor.recorder.update_watch(&self.watching, |watch| watch.protocol_errors.push(error));
             }
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_after_a_gap_starts_a_new_span() {
+    fn snapshot_after_a_gap_starts_a_new_span_of_the_recorded_watch() {
         let gap = v1::Gap { from_revision: 7, to_revision: 20, dropped_count: 0 };
         let gap = Update { revision: 7, kind: UpdateKind::Gap(gap) };
         let watch = recorded(vec![snapshot_part(5, 0, false), deletion(7), gap, snapshot_part(20, 0, false)]);
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn change_before_a_snapshot_and_snapshot_without_a_gap_are_protocol_errors() {
+    fn change_before_the_first_snapshot_or_second_snapshot_without_a_gap_is_a_protocol_error() {
         assert_eq!(recorded(vec![deletion(3)]).protocol_errors.len(), 1);
         assert_eq!(recorded(vec![snapshot_part(5, 0, false), snapshot_part(9, 0, false)]).protocol_errors.len(), 1);
     }

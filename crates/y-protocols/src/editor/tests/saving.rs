@@ -12,7 +12,7 @@ fn permanently_rejected_update_is_reported_once_and_not_requested_again() {
     let full = ApiError::document_too_large(10, 11);
     let reason = not_saved_message(&hocuspocus(), &full.to_string());
     harness.refuse(pushes[0], full);
-    let refused = hocuspocus().sync_status(false).unwrap();
+    let refused = hocuspocus().encode_sync_status(false).unwrap();
     assert_eq!(harness.told(), [reason, refused.clone()], "and no word of the token");
     harness.refuse(pushes[1], ApiError::need_sync());
     assert_eq!(harness.told(), [refused], "the reason is told once");
@@ -49,12 +49,12 @@ fn oversized_picture_is_reported_once_and_later_edits_are_saved() {
             let told = harness.told();
             assert_eq!(told[told.len() - 2..], [named.clone(), dialect.update(&REMOVED)], "the editor deletes it too");
             harness.answer(*sequence, pushed());
-            assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)), "its document is the room's");
+            assert_eq!(harness.told(), Vec::from_iter(dialect.encode_sync_status(true)), "its document is the room's");
             for _ in 0..2 * MAX_SYNC_REQUESTS {
                 harness.hear(Message::Update(&SECOND));
                 let pushes = harness.pushes();
                 harness.answer(pushes[0], pushed());
-                assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)), "nothing is said again");
+                assert_eq!(harness.told(), Vec::from_iter(dialect.encode_sync_status(true)), "nothing is said again");
             }
             assert_eq!(harness.out.close, None);
         }
@@ -156,7 +156,7 @@ fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() 
         assert_eq!(push.update[..], [2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 1, 1, 0, 4, 1, 1, b't', 1, b'a', 0]);
         assert_eq!(harness.told(), [not_saved_message(&dialect, HOLES)], "before Hocuspocus counts as synced");
         harness.answer(*sequence, pushed());
-        assert_eq!(harness.told(), Vec::from_iter(dialect.sync_status(true)));
+        assert_eq!(harness.told(), Vec::from_iter(dialect.encode_sync_status(true)));
         harness.event(update(&[1, 1, 3, 0, 4, 1, 1, b't', 1, b'y', 0], 0, false));
         assert_eq!(harness.told().len(), 1, "that was not what is missing");
         harness.event(update(&SECOND, 0, false));
@@ -171,14 +171,14 @@ fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() 
 }
 
 #[test]
-fn hocuspocus_editor_is_told_once_that_a_large_value_is_saved_only_after_the_upgrade() {
+fn hocuspocus_editor_gets_one_notice_that_a_large_value_needs_the_cluster_upgrade() {
     let mut harness = opened(hocuspocus(), false);
     let limits = Some(Limits { max_update_bytes: 512 << 10, ..Default::default() });
     harness.take(ServerFrame {
         body: Some(Response::Welcome(Welcome { limits, ..Default::default() })),
         ..Default::default()
     });
-    let refused = hocuspocus().sync_status(false).unwrap();
+    let refused = hocuspocus().encode_sync_status(false).unwrap();
     harness.synced().hear(Message::Update(&picture(600 << 10)));
     assert_eq!(harness.told(), [not_saved_message(&hocuspocus(), UPGRADED), refused.clone()]);
     harness.hear(Message::Update(&SECOND));
@@ -239,7 +239,7 @@ fn document_full_error_is_reported_once_and_not_per_keystroke() {
 
 #[test]
 fn deleting_content_retries_rejected_updates_at_most_once_per_ping_interval() {
-    let [durable, refused] = [true, false].map(|durable| hocuspocus().sync_status(durable).unwrap());
+    let [durable, refused] = [true, false].map(|durable| hocuspocus().encode_sync_status(durable).unwrap());
     let (asked, full) = (hocuspocus().sync_step_1(&[0]), || ApiError::document_too_large(10, 11));
     let mut harness = opened(hocuspocus(), false);
     harness.synced().hear(Message::Update(&FIRST));

@@ -10,7 +10,7 @@ pub fn commit_condition(condition: &Field<'_>) -> Result<v1::CommitCondition> {
     let kind = condition.one_of([
         ("entry", |field| entry_revision(field).map(Kind::Entry)),
         ("unchanged", |field| unchanged_prefix(field).map(Kind::Unchanged)),
-        ("delivery", |field| current_delivery(field).map(Kind::Delivery)),
+        ("delivery", |field| parse_current_delivery_condition(field).map(Kind::Delivery)),
         ("document", |field| document_revision(field).map(Kind::Document)),
         ("etag", |field| field.required().map(Kind::Etag)),
     ])?;
@@ -37,7 +37,7 @@ fn unchanged_prefix(unchanged: &Field<'_>) -> Result<v1::UnchangedPrefix> {
     Ok(v1::UnchangedPrefix { prefix: prefix.or_default()?, since_revision: since_revision.revision()? })
 }
 
-fn current_delivery(delivery: &Field<'_>) -> Result<v1::CurrentDelivery> {
+fn parse_current_delivery_condition(delivery: &Field<'_>) -> Result<v1::CurrentDelivery> {
     let [parent, id] = delivery.fields(["parent", "id"])?;
     Ok(v1::CurrentDelivery { parent: parent.required()?, id: Some(id.delivery_id()?) })
 }

@@ -10,16 +10,16 @@ use crate::verbs::queue::delivery_to_json;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
-fn parse_for_lab(file: impl AsRef<[u8]>) -> Result<v1::CommitRequest> {
+fn parse_for_test_room(file: impl AsRef<[u8]>) -> Result<v1::CommitRequest> {
     parse(file.as_ref(), &"lab".parse().unwrap())
 }
 
 fn error_of_file(file: impl AsRef<[u8]>) -> String {
-    format!("{:#}", parse_for_lab(file).unwrap_err())
+    format!("{:#}", parse_for_test_room(file).unwrap_err())
 }
 
 fn parse_write(write: Value) -> Write {
-    parse_for_lab(json!({"writes": [write]}).to_string()).unwrap().writes.remove(0).kind.unwrap()
+    parse_for_test_room(json!({"writes": [write]}).to_string()).unwrap().writes.remove(0).kind.unwrap()
 }
 
 fn parse_item(item: Value) -> v1::NewItem {
@@ -42,7 +42,7 @@ fn seconds(seconds: i64) -> Option<Duration> {
 fn example_in_help() -> v1::CommitRequest {
     let help = Cli::try_parse_from(["conclave", "room", "commit", "--help"]).unwrap_err().to_string();
     let (start, end) = (help.find("\n{\n").unwrap(), help.find("\n}\n").unwrap());
-    parse_for_lab(&help[start..end + 2]).unwrap()
+    parse_for_test_room(&help[start..end + 2]).unwrap()
 }
 
 #[test]
@@ -205,7 +205,7 @@ fn misspelled_or_repeated_conditions_are_refused_instead_of_ignored() {
 fn parent_must_be_absent_or_name_the_room_of_the_command_line() {
     let file = |parent: Value| json!({"parent": parent, "writes": [{"deleteEntry": {"name": "state/a"}}]}).to_string();
     for parent in [Value::Null, json!("rooms/lab")] {
-        assert_eq!(parse_for_lab(file(parent)).unwrap().parent, "rooms/lab");
+        assert_eq!(parse_for_test_room(file(parent)).unwrap().parent, "rooms/lab");
     }
     assert!(error_of_file(file(json!("rooms/other"))).starts_with("parent: must be rooms/lab"));
 }
@@ -219,7 +219,7 @@ fn utf8_and_utf16_with_crlf_are_read_with_or_without_a_byte_order_mark() {
         let little_endian: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big_endian: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
         for bytes in [text.into_bytes(), little_endian, big_endian] {
-            assert_eq!(parse_for_lab(bytes).unwrap().writes, expected);
+            assert_eq!(parse_for_test_room(bytes).unwrap().writes, expected);
         }
     }
 }

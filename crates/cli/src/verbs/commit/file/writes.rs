@@ -16,10 +16,10 @@ pub fn write(write: &Field<'_>) -> Result<v1::CommitWrite> {
         ("addToEntry", add_to_entry),
         ("deleteEntry", delete_entry),
         ("sendItems", send_items),
-        ("ackDeliveries", ack_deliveries),
+        ("ackDeliveries", parse_ack_deliveries),
         ("nackDeliveries", nack_deliveries),
         ("postMessage", post_message),
-        ("pushUpdate", push_update),
+        ("pushUpdate", parse_push_update),
     ])?;
     Ok(v1::CommitWrite { kind: Some(kind) })
 }
@@ -96,7 +96,7 @@ fn new_item(item: &Field<'_>) -> Result<v1::NewItem> {
     })
 }
 
-fn ack_deliveries(ack: &Field<'_>) -> Result<Kind> {
+fn parse_ack_deliveries(ack: &Field<'_>) -> Result<Kind> {
     let [parent, deliveries] = ack.fields(["parent", "deliveries"])?;
     Ok(Kind::AckDeliveries(v1::AckDeliveriesRequest {
         parent: parent.required()?,
@@ -137,7 +137,7 @@ fn post_message(post: &Field<'_>) -> Result<Kind> {
     }))
 }
 
-fn push_update(push: &Field<'_>) -> Result<Kind> {
+fn parse_push_update(push: &Field<'_>) -> Result<Kind> {
     let [name, update, create] = push.fields(["name", "update", "create"])?;
     Ok(Kind::PushUpdate(v1::PushUpdateRequest {
         name: name.required()?,

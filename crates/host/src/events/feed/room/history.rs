@@ -129,7 +129,7 @@ impl History {
     }
 
     /// Returns the revision up to which all events were read and buffered for sending.
-    pub fn read_to(&self) -> Revision {
+    pub fn last_read_revision(&self) -> Revision {
         self.read_to
     }
 
@@ -165,7 +165,7 @@ impl History {
             let merged_to = turn.map_or(self.upto, |(next, _)| Revision(next.0.saturating_sub(1)));
             self.read_to = self.read_to.max(merged_to);
             let Some((revision, turn)) = turn else { return Ok(()) };
-            if backlog.is_full_before(revision) {
+            if backlog.is_too_full_for_event(revision) {
                 return Ok(());
             }
             self.take(view, topics, revision, turn, backlog)?;

@@ -52,7 +52,7 @@ impl History {
     /// A host keeps a document's individual updates until it compacts the document for the second time. The test's
     /// first update is more than twice as large as all later updates together, so the later updates are too small to
     /// trigger that second compaction.
-    pub async fn with_document(ada: &Caller) -> History {
+    pub async fn start_after_creating_document(ada: &Caller) -> History {
         History::starting_at(ada.push(NOTES, binary_update(1, 1_100 << 10)).await.unwrap())
     }
 
@@ -79,7 +79,13 @@ impl History {
         // A feed reads 256 events from storage at once. Each commit has 120 events, of which 100 pass the filter. With
         // or without the filter, the first read thus ends inside the third commit.
         for _ in 0..3 {
-            let write = |number| if number % 6 == 5 { put_hidden() } else { put_shown(number, 1) };
+            let write = |number| {
+                if number % 6 == 5 {
+                    put_entry_hidden_from_watchers()
+                } else {
+                    put_entry_matching_feed_filter(number, 1)
+                }
+            };
             self.commit(ada, (0..120).map(write).collect()).await;
         }
         for _ in 0..3 {
@@ -92,19 +98,25 @@ impl History {
             for number in 0..4 {
                 let update = push(NOTES, binary_update(10 * round + number, LARGE_BYTES));
                 writes.extend([
-                    put_shown(number, LARGE_BYTES),
+                    put_entry_matching_feed_filter(number, LARGE_BYTES),
                     post("", vec![b'm'; LARGE_BYTES]),
                     update,
-                    put_hidden(),
+                    put_entry_hidden_from_watchers(),
                 ]);
             }
             writes.push(send(&format!("queues/round-{round}"), &["job"]));
             self.commit(ada, writes).await;
         }
         let [split, small] = [(30, PART_BYTES + 1_024), (31, 1)].map(|(client, bytes)| binary_update(client, bytes));
-        let writes = vec![put_shown(0, 1), push(NOTES, split), post("", "short"), push(NOTES, small), put_shown(1, 1)];
+        let writes = vec![
+            put_entry_matching_feed_filter(0, 1),
+            push(NOTES, split),
+            post("", "short"),
+            push(NOTES, small),
+            put_entry_matching_feed_filter(1, 1),
+        ];
         self.commit(ada, writes).await;
-        for single in [put_shown(0, 1), post("", "short"), push(NOTES, binary_update(32, 1))] {
+        for single in [put_entry_matching_feed_filter(0, 1), post("", "short"), push(NOTES, binary_update(32, 1))] {
             self.commit(ada, vec![single]).await;
         }
     }
@@ -139,11 +151,11 @@ impl History {
     }
 }
 
-pub fn put_shown(number: u64, value_bytes: usize) -> Write {
+pub fn put_entry_matching_feed_filter(number: u64, value_bytes: usize) -> Write {
     put(&format!("state/{SHOWN}{number:03}"), vec![b'v'; value_bytes])
 }
 
-pub fn put_hidden() -> Write {
+pub fn put_entry_hidden_from_watchers() -> Write {
     put("state/hidden", "value")
 }
 

@@ -145,7 +145,7 @@ async fn watch_room(caller: &Caller, topics: &[Topic], after_revision: u64) -> E
 
 async fn subscribe(caller: &Caller, request: v1::Subscribe) -> Elements {
     let mut session = caller.begin("lab").await.unwrap();
-    session.ask_for_subscription(1, 1, Asked::Subscribe(request));
+    session.send_subscription_frame(1, 1, Asked::Subscribe(request));
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     let elements = stream::unfold(session, |mut session| async move {
         let frame = session.next().await.expect("the stream goes on");

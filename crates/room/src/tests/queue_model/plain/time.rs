@@ -80,7 +80,7 @@ impl Model {
     }
 
     /// Drops from the model the ack records that have expired in the shard. Checks that no ack record expired early.
-    pub fn sync_expired_acks_from_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
+    pub fn drop_acks_expired_in_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {
             let stays = is_remembered(*number);

@@ -147,7 +147,7 @@ impl Document {
         while let Some(first) = self.ahead.front() {
             next = Some(first.revision);
             let is_first = (first.revision, StoredEventSource::Document(number)) < before;
-            if first.revision > upto || !is_first || backlog.is_full_before(first.revision) {
+            if first.revision > upto || !is_first || backlog.is_too_full_for_event(first.revision) {
                 return Ok(next);
             }
             let Some(update) = self.ahead.pop_front() else { break };
