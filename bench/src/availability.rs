@@ -1,7 +1,7 @@
 //! Measures how long writes pause when a leader is killed, and when a leader transfers its leadership.
 //!
-//! Each room has a writer with one durable send in flight. For each room, a round measures the longest gap between two
-//! acknowledgements around the kill or transfer. This gap is the pause that users see. It includes the election, the
+//! Each room has a writer with one durable send in flight. For each kill or transfer, the benchmark measures each
+//! room's longest gap between two acknowledgements. This gap is the pause that users see. It includes the election, the
 //! gateway's discovery of the new leader, and the resend of the write.
 
 use std::sync::Arc;
@@ -24,15 +24,16 @@ use crate::report::{Row, Target};
 /// Number of rooms that the benchmark writes to. Nearly all of these rooms are on different shards.
 const ROOMS: usize = 8;
 const KILLS: usize = 30;
-/// Number of times that the benchmark stops a host. Each stop pauses writes in about four rooms, which gives about 120
-/// pauses. With fewer than 100 pauses, the p99 would be the longest pause.
+/// Number of times that the benchmark stops a host. Each stop pauses writes in about four rooms, so all stops together
+/// give about 120 pauses. With fewer than 100 pauses, the p99 would be the longest pause.
 const TRANSFERS: usize = 30;
-/// Number of acknowledgements to await in each room before (`BEFORE`) and after (`AFTER`) a host is killed or stopped.
+/// Number of acknowledged writes to wait for in each room before (`BEFORE`) and after (`AFTER`) a host is killed or
+/// stopped.
 const BEFORE: u64 = 50;
 const AFTER: u64 = 50;
 const QUEUE: &str = "items";
-/// Time limit for a round. A round exceeds the limit only if writes to a room did not resume after the host was killed
-/// or stopped.
+/// Time limit for a round of the benchmark, in which one host is killed or stopped. A round exceeds the limit only if
+/// writes to a room do not resume afterwards.
 const ROUND_WITHIN: Duration = Duration::from_secs(60);
 
 const KILL_MEDIAN_MS: f64 = 600.0;
@@ -89,11 +90,12 @@ fn describe_slow_rounds(rounds: &[Round], target_ms: f64) -> String {
     }
 }
 
-/// The measurements of one kill or stop.
+/// The measurements from killing or stopping a host once.
 struct Round {
-    /// The longest write pause of each room whose leader was on the host.
+    /// For each room whose leader was on the killed or stopped host, the longest pause of its writes.
     pauses: Vec<Duration>,
-    /// The longest disk sync that the [`DiskProbe`] measured during this round.
+    /// The longest disk sync that the [`DiskProbe`] measured from the kill or stop of the host until writes had
+    /// resumed.
     longest_sync: Duration,
 }
 
@@ -122,7 +124,7 @@ async fn rounds(bench: &mut Bench, count: usize, event: Event) -> Result<Vec<Rou
     Ok(rounds)
 }
 
-/// Kills or stops one host, measures the pauses, and starts the host again.
+/// Kills or stops one host, measures how long writes pause, and starts the host again.
 async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Round> {
     let mut writers = Vec::new();
     for room in 0..ROOMS {
@@ -159,7 +161,7 @@ async fn round(bench: &mut Bench, number: usize, event: Event) -> Result<Round> 
     Ok(Round { pauses, longest_sync })
 }
 
-/// A session that keeps one send in flight.
+/// A session that sends queue items one at a time, each after the reply to the previous one.
 struct Writer {
     room: String,
     progress: Arc<Mutex<Arc<Progress>>>,
@@ -180,7 +182,7 @@ impl Writer {
         self.progress.lock().clone()
     }
 
-    /// Forgets the gaps between acknowledgements that were measured so far. The next gap is measured from now.
+    /// Discards the pauses between acknowledged writes that were measured so far. The next pause is measured from now.
     fn reset(&self) {
         *self.progress.lock() = Arc::new(Progress::begin());
     }
@@ -206,7 +208,8 @@ async fn write(
     Ok(())
 }
 
-/// True if all hosts have every shard, every shard has a leader, and all hosts have applied the same log index.
+/// True if all hosts have every shard, every shard has a leader, and each shard has the same applied index on all
+/// hosts.
 pub fn all_hosts_caught_up(positions: &[std::collections::BTreeMap<u32, Option<u64>>], led: usize) -> bool {
     let whole = positions.iter().all(|shards| shards.len() == usize::from(SHARDS));
     positions.len() == HOSTS && whole && led == usize::from(SHARDS) && positions.windows(2).all(|two| two[0] == two[1])

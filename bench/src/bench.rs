@@ -17,7 +17,8 @@ use crate::probe::{Probe, Used};
 pub const HOSTS: usize = 3;
 /// Number of shards in every benchmark cluster. The targets for an idle host's CPU and memory use assume this number.
 pub const SHARDS: u16 = 64;
-/// Unmeasured load before a round, which warms up connections, caches and the first memtables.
+/// Duration of the unmeasured load before each measured round. This load warms up connections, caches and the first
+/// memtables.
 const WARM_UP: Duration = Duration::from_secs(2);
 const ROUND: Duration = Duration::from_secs(10);
 /// Number of rounds per measurement; the median round is reported.
@@ -25,7 +26,7 @@ pub const ROUNDS: usize = 3;
 /// Participant name used by every session.
 const PARTICIPANT: &str = "bench";
 
-/// The time window in which a round counts operations.
+/// The period in which operations are counted during one round (one repetition of a measurement).
 #[derive(Debug, Clone, Copy)]
 pub struct Span {
     pub from: Instant,

@@ -127,7 +127,7 @@ async fn rooms(bench: &Bench) -> Result<(Vec<Row>, Vec<Plot>)> {
     Ok(held.seen())
 }
 
-/// Memory and CPU use of an idle cluster as the number of rooms or documents grows.
+/// Plots of an idle cluster's memory and CPU use against the number of rooms or documents.
 struct IdleUsagePlots<'a> {
     bench: &'a Bench,
     what: &'static str,

@@ -14,11 +14,11 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
-/// Time between two syncs. The hosts sync about 20 times as often, so the probe adds little load.
+/// Time between two syncs of the probe's file. The hosts sync about 20 times as often, so the probe adds little load.
 const INTERVAL: Duration = Duration::from_millis(20);
 const BLOCK: [u8; 512] = [1; 512];
 
-/// Syncs a file at regular intervals, until it is stopped or dropped.
+/// Measures the disk's latency by syncing a file at regular intervals, until the probe is stopped or dropped.
 pub struct DiskProbe {
     stop: oneshot::Sender<()>,
     task: JoinHandle<Result<Duration>>,

@@ -1,5 +1,5 @@
-//! Document benchmarks. One replays the recorded edits with which an author wrote an academic paper. The other measures
-//! update latency between two clients.
+//! Document benchmarks. One replays the edits that were recorded while an author wrote an academic paper. The other
+//! measures update latency between two clients.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -188,7 +188,7 @@ async fn measure_update_latency_round(bench: &Bench, room: &str) -> Result<Round
     Ok(Round { latency_us: tally.latency_us, used })
 }
 
-/// Pushes updates on schedule. Returns the session, because dropping it would cancel the pushes in flight.
+/// Pushes updates at a fixed rate. Returns the session, because dropping it would cancel the pushes in flight.
 fn pace(author: Session, document: &str, due: &mpsc::Sender<Instant>, until: Instant) -> Result<Session> {
     let mut replica = Replica::new(YjsClient(7));
     let begun = Instant::now();

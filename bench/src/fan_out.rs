@@ -81,7 +81,8 @@ pub async fn run(bench: &Bench, lane: Lane) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Runs one round. Also returns the number of messages dropped because a listener was too slow.
+/// Measures fan-out to `listeners` listeners once. Returns the measurement, and the number of messages that were
+/// dropped because a listener was too slow.
 pub async fn round(bench: &Bench, room: &str, lane: Lane, listeners: usize) -> Result<(Round, u64)> {
     let mut sessions = bench.sessions(room, listeners + 1).await?;
     let sender = sessions.pop().context("a session")?;
@@ -121,7 +122,7 @@ async fn listen(mut subscription: Subscription, tally: Tally) -> Result<u64> {
     Ok(dropped)
 }
 
-/// Keeps `lane.window()` message sends in flight until the round is over.
+/// Sends messages until the measurement period ends, keeping `lane.window()` of them in flight.
 async fn send(sender: Session, room: String, lane: Lane, mut tally: Tally) -> Result<Tally> {
     let body = Bytes::from_static(&[0x5a; ITEM_BYTES]);
     let message = NewMessage { r#type: "tick".into(), body, ..Default::default() };

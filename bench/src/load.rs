@@ -1,4 +1,4 @@
-//! Closed-loop load: each client keeps a fixed number of sends in flight until the round is over.
+//! Closed-loop load: each client keeps a fixed number of sends in flight until the measurement period is over.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ pub type Progress = Arc<AtomicU64>;
 pub struct Tally {
     pub span: Span,
     done: Progress,
-    /// Latencies of the operations that completed within the round.
+    /// Latencies of the operations that completed within the benchmark round.
     pub latency_us: Histogram<u64>,
 }
 
@@ -87,8 +87,8 @@ impl Bodies {
     /// windows of the compression algorithms in use. A repeated body is therefore too far from its earlier copy to be
     /// compressed.
     const RANDOM_POOL_BYTES: usize = 1 << 20;
-    /// Minimum number of distinct bodies in the pool. For large items, the pool grows beyond `RANDOM_POOL_BYTES` to
-    /// hold this many.
+    /// Minimum number of distinct item bodies that the pool of random bytes must hold. For large items, the pool grows
+    /// beyond `RANDOM_POOL_BYTES` to hold this many.
     const MIN_POOL_ITEMS: usize = 64;
 
     pub fn of(payload: Payload) -> Bodies {
@@ -169,7 +169,7 @@ impl Sender for Items {
     }
 }
 
-/// Keeps `window` sends in flight until the round is over, then waits for the remaining replies.
+/// Keeps `window` sends in flight until the measurement period ends, then waits for the remaining replies.
 pub async fn closed(sender: &mut impl Sender, window: usize, mut tally: Tally) -> Result<Tally> {
     let until = tally.span.until;
     let mut flying = VecDeque::with_capacity(window);

@@ -4,7 +4,7 @@
 //! process's resource usage. Every run has a time limit. A missed target never fails the run: each result is printed
 //! next to its target and saved in `bench/results`.
 //!
-//! The benchmarks themselves are in the library; start reading at [`send`].
+//! The benchmarks themselves are in this crate's library. To read their code, start with the [`send`] module.
 #![expect(clippy::print_stdout, reason = "a command line tool talks to its terminal")]
 
 use std::path::Path;

@@ -1,8 +1,9 @@
 //! Measures the load that agents put on a gateway while they wait in the tool `meshcode_wait`. Also measures how fast a
 //! message wakes a waiting agent.
 //!
-//! The measured gateway serves only the waiting calls. Set-up and all sends go through a second gateway. Otherwise the
-//! waiting calls could reuse memory that set-up has freed, and would seem to need less memory.
+//! The measured gateway serves only the calls of `meshcode_wait`. The benchmark creates the agents and sends all
+//! messages through a second gateway. On a shared gateway, the waiting calls could reuse memory that was freed after
+//! creating the agents, and would seem to need less memory.
 
 mod options;
 mod waiters;
@@ -29,9 +30,10 @@ const SENDER: &str = "sender";
 const OFFLINE: &str = "offline";
 const COMMITS_PER_SECOND: u32 = 100;
 const WAKE_SAMPLES: usize = 500;
-/// Number of meshworks that are set up at the same time, and the most sends in flight.
+/// Number of meshworks (teams of agents) that are set up at the same time. Also the maximum number of message sends in
+/// flight.
 const CONCURRENCY: usize = 32;
-/// Number of open files that a process needs in addition to the connections of the waiting agents.
+/// Number of file descriptors that a process needs in addition to those for the connections of the waiting agents.
 const SPARE_FILES: u64 = 1_024;
 
 const MAX_KIB_PER_AGENT: f64 = 32.0;
@@ -99,7 +101,8 @@ fn raise_open_files_limit(needed: u64) -> Result<()> {
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).context("cannot raise the limit of open files")
 }
 
-/// Creates a meshwork with its agents. Returns an editor window that acts as the agent that sends the messages.
+/// Creates a meshwork (a team of agents) with `waiting_agents` agents that wait for messages, one sender and one
+/// offline agent. Returns a client that acts as the sender.
 async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> Result<Window> {
     let waiting: Vec<String> = (0..waiting_agents).map(agent_name).collect();
     let agents: Vec<&str> = waiting.iter().map(String::as_str).chain([SENDER, OFFLINE]).collect();
@@ -109,7 +112,8 @@ async fn create_meshwork(owner: &Window, mesh: usize, waiting_agents: usize) -> 
     Ok(sender)
 }
 
-/// Sends messages at a fixed rate, to each meshwork in turn. Returns the rate that was reached.
+/// Sends messages at a fixed target rate, rotating through the teams of agents (meshworks). Returns the achieved rate
+/// in messages per second.
 async fn send_to_offline_agents(senders: &[Window], count: u32) -> Result<f64> {
     let start = Instant::now();
     let sends = stream::iter((0..count).zip(senders.iter().cycle())).map(|(number, sender)| async move {

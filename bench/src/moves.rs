@@ -34,7 +34,7 @@ const SHARDS: u32 = 32;
 /// Default time between two calls of a writer whose shard is not moving.
 const RESTING_MS: u32 = 100;
 const WARM_UP: Duration = Duration::from_secs(2);
-/// Length of each of the two phases without moves.
+/// Length of each of the benchmark's two phases in which no replica moves.
 const QUIET: Duration = Duration::from_secs(8);
 /// Time limit for one phase.
 const PHASE_WITHIN: Duration = Duration::from_secs(300);
@@ -61,12 +61,12 @@ const STEPS: [(&str, Step); 6] = [
     ("quiet with 5 hosts", Step::Wait),
 ];
 
-/// The time that one step took.
+/// Record of one step of the benchmark, with the times at which the step began and ended.
 struct Phase {
     name: &'static str,
     step: Step,
     time: Range<Instant>,
-    /// Number of moves that ended in the phase, including moves of the metadata group.
+    /// Number of replica moves that ended during this phase, including moves of the metadata group's replicas.
     moves: u64,
 }
 
@@ -82,7 +82,8 @@ pub async fn run(arguments: &[String]) -> Result<Vec<Row>> {
     rows.inspect_err(|_| eprintln!("{}", cluster.last_lines(20)))
 }
 
-/// Runs all steps under load. `resting` is the time between two calls of a writer whose shard is not moving.
+/// Runs all `STEPS` while writers send to the shards. `resting` is the time between two calls of a writer whose shard
+/// is not moving.
 async fn measure(cluster: &mut Cluster, shards: u16, resting: Duration) -> Result<Vec<Row>> {
     cluster.wait_until_settled().await?;
     let watcher = Arc::new(MoveWatcher::start(cluster).await?);
@@ -139,8 +140,9 @@ async fn perform(step: Step, cluster: &mut Cluster, watcher: &MoveWatcher) -> Re
     wait_for_last_move(cluster, watcher).await
 }
 
-/// Waits until every host has replicas, and no move is running or planned. Unlike `Cluster::wait_until_settled`, starts
-/// no process while moves are running, because that would lengthen the measured calls.
+/// Waits until every host has replicas, and no move is running or planned. Unlike `Cluster::wait_until_settled`, this
+/// function spawns no process while moves are running. An extra process would slow down the calls that the benchmark
+/// measures.
 async fn wait_for_last_move(cluster: &Cluster, watcher: &MoveWatcher) -> Result<()> {
     loop {
         sleep(STATUS_EVERY).await;

@@ -54,8 +54,8 @@ async fn round(bench: &Bench, room: &str, rate: u32) -> Result<Round> {
     let tasks: Vec<_> = replies.into_iter().map(|replies| tokio::spawn(collect(replies, tally.clone()))).collect();
     let (request, until) = (request(room, "items", 1), tally.span.until);
     let pacer = thread::Builder::new().name("pacer".into());
-    // Give the pacing thread clones, so that the sessions outlive that thread. Dropping a session would cancel its
-    // pending replies.
+    // Give the thread that sends the requests clones of the sessions, so that the sessions outlive that thread.
+    // Dropping the last handle of a session would cancel its pending replies.
     let paced = sessions.clone();
     #[expect(clippy::disallowed_methods, reason = "a runtime that is busy would send late, and hide it")]
     let pacer = pacer.spawn(move || pace(&paced, &dues, &request, rate, until))?;

@@ -1,8 +1,8 @@
-//! Measures resource usage during a round: CPU time and bytes written per process, storage counters, and CPU use by
-//! unrelated processes.
+//! Measures resource usage during one measurement round of a benchmark. The figures are each process's CPU time and
+//! bytes written, the storage counters, and the CPU use of unrelated processes.
 //!
-//! Systems other than Conclave have no [`HostStatusClient`]. For these systems the list of hosts is empty, and only kernel
-//! counters are read.
+//! Systems other than Conclave have no [`HostStatusClient`]. For these systems the caller passes an empty list of
+//! hosts, and this module reads only the kernel's counters.
 
 use anyhow::Result;
 use hdrhistogram::Histogram;
@@ -13,7 +13,8 @@ use crate::load::Tally;
 use crate::report::{Row, Target};
 use crate::usage::{MachineCpuUsage, Usage, Written, machine_disk_flush_count};
 
-/// Readings at the beginning of a round.
+/// Values of the resource counters (CPU time, bytes written and storage operations) at the beginning of a benchmark
+/// round.
 pub struct Probe<'a> {
     hosts: &'a [HostStatusClient],
     leader: usize,
@@ -45,7 +46,7 @@ pub struct Used {
     pub all_hosts: Counters,
 }
 
-/// Result of a round: operation latencies and resource usage.
+/// Result of one benchmark measurement: operation latencies and resource usage.
 #[derive(Debug, Clone)]
 pub struct Round {
     pub latency_us: Histogram<u64>,
@@ -112,7 +113,7 @@ async fn read(hosts: &[HostStatusClient]) -> Result<Vec<Counters>> {
     Ok(counters)
 }
 
-/// Returns the round with the median rate.
+/// Returns the benchmark round that has the median throughput.
 pub fn median(mut rounds: Vec<Round>) -> Round {
     rounds.sort_by(|a, b| a.rate().total_cmp(&b.rate()));
     rounds.swap_remove(rounds.len() / 2)
@@ -123,7 +124,8 @@ impl Round {
         self.used.operations as f64 / self.used.seconds
     }
 
-    /// Returns a note on the CPU use of unrelated processes, for the round's result rows.
+    /// Returns a note that says how much CPU unrelated processes used during the measurement. The note is printed with
+    /// the results.
     pub fn conditions(&self) -> String {
         format!("others took {:.0}% of the machine", self.used.others * 100.0)
     }
@@ -209,7 +211,8 @@ impl Round {
     }
 }
 
-/// Upper limits for the cost of one operation. A cost without a limit is only reported.
+/// Upper limits for the resources that one operation may use. If a resource has no limit, its usage is reported but not
+/// checked.
 #[derive(Debug, Default)]
 pub struct Budget {
     /// Limits on the CPU microseconds per operation. Each limit applies to the processes whose name starts with the

@@ -31,7 +31,8 @@ impl Ratios {
         Some((sorted[outside], sorted[count - 1 - outside]))
     }
 
-    /// Formats all ratios in the order they were measured, or the interval of their median if there are many.
+    /// Formats the ratios in the order they were measured. If there are many ratios, formats the 95% confidence
+    /// interval of their median instead.
     pub fn each(&self) -> String {
         if let Some((low, high)) = self.median_interval() {
             return format!("median of {} turns, 95% interval {low:.2} to {high:.2}", self.rounds.len());

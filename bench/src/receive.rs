@@ -1,4 +1,5 @@
-//! Measures how fast consumers drain a prefilled queue when they receive items and the cluster confirms their acks.
+//! Measures how fast consumers drain a prefilled queue. The consumers receive and ack the items, and wait for the
+//! cluster to confirm the acks.
 
 use std::collections::VecDeque;
 use std::time::Duration;

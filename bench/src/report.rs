@@ -78,7 +78,8 @@ impl Row {
         }
     }
 
-    /// Labels the row with another system's name, version and fsync policy.
+    /// Marks the row as a result of a system other than Conclave, by setting the system's name, version and fsync
+    /// policy.
     pub fn of(mut self, system: &str, version: &str, fsync: &str) -> Row {
         (self.system, self.version, self.fsync) = (system.into(), version.into(), fsync.into());
         self

@@ -9,8 +9,8 @@ use anyhow::{Context, Result};
 use crate::moves;
 use crate::report::Row;
 
-/// Names and titles of the benchmarks in the summary, in order. Benchmarks that are part of `all`, such as `send`, have
-/// no entry of their own.
+/// Names and titles of the benchmarks in the summary, in order. The benchmark `all` runs several others, such as
+/// `send`, and those have no entry of their own.
 const RUNS: [(&str, &str); 17] = [
     ("all", "A cluster of three hosts and a gateway"),
     ("curves", "Over load, listeners, documents and rooms"),

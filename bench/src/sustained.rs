@@ -1,7 +1,7 @@
 //! Measures sustained load: eight clients send to eight rooms for several minutes, each with one batch in flight.
 //!
-//! Each workload gets a new cluster and has two phases. For the first third of the time, the clients send as fast as
-//! they can. In the second phase they send at 70% of the rate that they reached, and latency is checked against
+//! Each workload gets a new cluster and has two phases. In the first phase, a third of the time, the clients send as
+//! fast as they can. In the second phase they send at 70% of the first phase's rate, and latency is checked against
 //! targets.
 //!
 //! Start reading at [`work`], which defines the workloads, and [`phase`], which sends the batches. The comparison with
@@ -43,10 +43,10 @@ const STATUS_WITHIN: Duration = Duration::from_secs(10);
 /// Number of lines shown from each log when a host has exited.
 const LOG_LINES: usize = 20;
 
-/// Results of a phase, with the cluster readings taken during it.
+/// Results of one phase of the benchmark, with the measurements taken from the cluster during that phase.
 pub struct PhaseResult {
     phase: Phase,
-    /// `None` for a workload without consumers.
+    /// Totals of the consumers during the phase. `None` for a workload without consumers.
     consumed: Option<Consumed>,
     elections: u64,
     readings: Readings,
@@ -105,7 +105,7 @@ async fn measure(work: Work, length: Duration) -> Result<Measured> {
     Ok(Measured { work, highest, paced })
 }
 
-/// Context shared by both phases of a workload.
+/// Context shared by a workload's two phases: the one at the highest possible rate, and the one at a fixed rate.
 struct Load<'a> {
     work: Work,
     bench: &'a Bench,
@@ -114,8 +114,8 @@ struct Load<'a> {
 }
 
 impl Load<'_> {
-    /// Runs one phase of the workload. If the workload has no consumers, the phase ends once `backlog` bytes have been
-    /// sent.
+    /// Runs one phase of the workload. If the workload has no consumers, sent items pile up, so the phase ends once
+    /// `backlog` bytes have been sent.
     async fn phase(
         &self,
         clients: Vec<Sender>,
@@ -138,8 +138,8 @@ impl Load<'_> {
             let earlier = machine;
             machine = MachineCpuUsage::read().unwrap_or(earlier);
             let stolen = machine.cpu_steal_share_since(&earlier);
-            // Ignore the steal time of a final interval that is shorter than a second. The kernel counts CPU time in 10
-            // ms ticks, which is too imprecise for so short an interval.
+            // Ignore the CPU steal time of the last interval if that interval is shorter than a second. The kernel
+            // counts CPU time in 10 ms ticks, which is too imprecise for so short an interval.
             if interval.seconds >= 1.0 {
                 most_stolen = most_stolen.max(stolen);
             }

@@ -28,7 +28,7 @@ pub fn resident_mib(pid: u32) -> Result<f64> {
     Ok(kib / 1024.0)
 }
 
-/// CPU seconds of several processes, to be compared with a later reading.
+/// A reading of the CPU seconds that each of several processes has used. Compare it with a later reading.
 #[derive(Debug, Clone)]
 pub struct Usage {
     seconds: Vec<(String, u32, f64)>,
@@ -40,7 +40,7 @@ impl Usage {
         Ok(Usage { seconds: seconds.collect::<Result<_>>()? })
     }
 
-    /// CPU seconds used since this reading, by process.
+    /// Returns, for each process, the CPU seconds that it has used since `self` was recorded.
     pub fn since(&self) -> Result<Vec<(String, f64)>> {
         self.seconds.iter().map(|(name, pid, before)| Ok((name.clone(), cpu_seconds(*pid)? - before))).collect()
     }
@@ -48,8 +48,8 @@ impl Usage {
 
 /// A reading of how many bytes each of several processes has written to files. Compare it with a later reading.
 ///
-/// The kernel counts a whole page even if the process changed only one byte of it. The count equals the amount written
-/// to disk, unless a file is deleted before its pages are written back.
+/// The kernel counts a whole page even if the process changed only one byte of it. The count therefore matches what is
+/// written to disk, except for the pages of files that are deleted before writeback.
 #[derive(Debug, Clone)]
 pub struct Written {
     bytes: Vec<(String, u32, u64)>,
@@ -61,7 +61,7 @@ impl Written {
         Ok(Written { bytes: bytes.collect::<Result<_>>()? })
     }
 
-    /// Bytes written since this reading, by process.
+    /// Returns each process's name and the number of bytes that the process has written since `self` was created.
     pub fn since(&self) -> Result<Vec<(String, u64)>> {
         self.bytes.iter().map(|(name, pid, before)| Ok((name.clone(), written_bytes(*pid)? - before))).collect()
     }
@@ -122,7 +122,8 @@ impl MachineCpuUsage {
     }
 }
 
-/// Baseline readings for computing the CPU share of processes that are not part of the benchmark.
+/// Measures the CPU share of processes that are not part of the benchmark. Holds the CPU readings from the start of the
+/// measurement.
 #[derive(Debug, Clone)]
 pub struct UnrelatedCpuMeter {
     measured: Usage,
@@ -134,7 +135,8 @@ impl UnrelatedCpuMeter {
         Ok(UnrelatedCpuMeter { measured: Usage::read(measured)?, machine: MachineCpuUsage::read()? })
     }
 
-    /// Returns the CPU share of unrelated processes since [`UnrelatedCpuMeter::begin`], from 0 to 1.
+    /// Returns the share of the machine's CPU, from 0 to 1, that processes outside the benchmark have used since
+    /// [`UnrelatedCpuMeter::begin`].
     pub fn share(&self) -> Result<f64> {
         self.machine.cpu_share_of_unrelated_processes(self.measured.since()?.iter().map(|(_, seconds)| seconds).sum())
     }

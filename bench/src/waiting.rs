@@ -3,8 +3,8 @@
 //! The queue length stays constant while receives are timed: one item is sent for each item acked. A short and a long
 //! queue share one cluster and are timed alternately, so that both see the same machine load.
 //!
-//! The long queue might slow down the whole RocksDB database, including the short queue. The ratio between the two
-//! queues would not show that slowdown. The short queue is therefore also timed before the long queue exists.
+//! The long queue might slow down the whole RocksDB database, including the short queue. Comparing the latencies of the
+//! two queues would not show that slowdown. The short queue is therefore also timed before the long queue exists.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -30,7 +30,7 @@ const STATE: &str = "nine of ten acked, state on disk";
 const QUEUE: &str = "items";
 const FEW: usize = 1_000;
 const MANY: usize = 1_000_000;
-/// Number of timed rounds for each of the two queues.
+/// Number of times that the benchmark measures each of its two queues, the short one and the long one.
 const ROUNDS: usize = 5;
 
 /// Time limit for filling or draining a million items; a cluster that exceeds it counts as hung.
@@ -89,13 +89,13 @@ pub async fn run(bench: &Bench) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Fills the queue of a room.
+/// Sends `items` items to the benchmark's queue in `room`.
 async fn filled(bench: &Bench, room: &str, items: usize) -> Result<()> {
     let sender = bench.sessions(room, 1).await?.pop().context("a session")?;
     fill(sender, room, QUEUE, items, Payload::Incompressible).await
 }
 
-/// Receive latencies of one round, and the CPU share of unrelated processes.
+/// Receive latencies of one benchmark round, and the share of the CPU that unrelated processes used meanwhile.
 struct Timed {
     latency_us: Histogram<u64>,
     others: f64,
@@ -158,7 +158,7 @@ fn p99s(rounds: &[Timed]) -> impl Iterator<Item = f64> {
     rounds.iter().map(|round| round.latency_us.value_at_quantile(0.99) as f64 / 1e3)
 }
 
-/// Receives and acks about `items` items from the long queue, and returns the exact number.
+/// Receives and acks about `items` items from the benchmark's queue. Returns the number actually acked.
 async fn drained(bench: &Bench, items: usize) -> Result<usize> {
     let sessions = bench.sessions("many", CONSUMERS).await?;
     let span = Span { from: Instant::now(), until: Instant::now() + LONGEST_WORK };
@@ -177,8 +177,8 @@ fn grown(now: &[Counters], before: &[Counters]) -> Vec<Counters> {
     now.iter().zip(before).map(|(now, before)| now.since(before)).collect()
 }
 
-/// Returns the key and value bytes written to the `state` column family. Before the first item is acked, almost nothing
-/// has been deleted, so this number is close to the size of the live data.
+/// Returns the total bytes of keys and values written to the `state` column family. Until the benchmark acks its first
+/// item, almost nothing is deleted, so this total is close to the size of the live data.
 fn bytes_written_to_state_column_family(host: &Counters) -> f64 {
     host.families.get("state").map_or(0.0, |family| family.written_bytes as f64)
 }
@@ -243,8 +243,8 @@ fn folder_bytes(folder: &Path) -> Result<u64> {
 }
 
 /// Estimates the size of the longest Raft log that a host retains, as its number of entries times the mean entry size.
-/// The retained entries were written while the queue was being drained, so the mean comes from the counters of that
-/// period (`drain`).
+/// `drain` holds the hosts' counters for the period in which the benchmark consumed the queue's items. The retained
+/// entries were written in that period, so the mean size comes from `drain`.
 async fn retained_log_size_row(bench: &Bench, drain: &[Counters]) -> Result<Row> {
     let hosts = bench.read_host_counters().await?;
     let kept = |host: &Counters| host.logs.values().map(|log| log.kept).max().unwrap_or(0);

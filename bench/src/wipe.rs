@@ -29,19 +29,19 @@ const MIB: f64 = (1 << 20) as f64;
 const ITEM_BYTES: u64 = 128 << 10;
 /// Number of rooms that are filled at the same time.
 const FILLING: usize = 64;
-/// The light load: `WRITERS` shards each get one send every `WRITE_EVERY`.
+/// The light write load that runs during the measurement: `WRITERS` shards each get one send every `WRITE_EVERY`.
 const WRITERS: u16 = 16;
 const WRITE_EVERY: Duration = Duration::from_millis(100);
-/// Time under load before the kill, and again after the recovery.
+/// Time for which the load runs before the host is killed, and again after the host has recovered.
 const MARGIN: Duration = Duration::from_secs(3);
 /// Interval between two status requests to the wiped host.
 const STATUS_EVERY: Duration = Duration::from_millis(100);
-/// Time limit for the recovery, in addition to the time that one host needs to send all data.
+/// Time limit for the wiped host to recover. The benchmark adds the time that one host needs to send all data.
 const RECOVERED_WITHIN: Duration = Duration::from_secs(300);
 
 struct Options {
     rooms: u32,
-    /// Total size of the items in all rooms. Each host stores all items.
+    /// Total size of the queue items in all rooms, in MiB. Each host stores all items.
     mib: u32,
     copy_mib_per_second: u32,
 }
@@ -58,7 +58,8 @@ impl Options {
         Ok(options)
     }
 
-    /// Returns the size of one room's items, as a multiple of 8, which `incompressible_bytes` needs.
+    /// Returns the total size of one room's items. The size is rounded down to a multiple of 8, because
+    /// `incompressible_bytes` requires such a size.
     fn room_bytes(&self) -> u64 {
         (u64::from(self.mib) << 20) / u64::from(self.rooms) / 8 * 8
     }
@@ -67,7 +68,7 @@ impl Options {
         (self.room_bytes() * u64::from(self.rooms)) as f64 / MIB
     }
 
-    /// Returns the time that one host needs to send all items at the configured rate.
+    /// Returns the time that one host needs to send all stored items at the configured rate limit for snapshots.
     fn copy_seconds_from_one_host(&self) -> f64 {
         self.stored_mib() / f64::from(self.copy_mib_per_second)
     }
@@ -123,8 +124,8 @@ async fn measure(cluster: &mut Cluster, options: &Options) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Creates a room and sends `bytes` of incompressible items to it. Repeats calls that the cluster refuses as overload;
-/// the request ids make that safe.
+/// Creates a room and sends `bytes` of incompressible items to it. Retries calls that the cluster refuses because it is
+/// overloaded. Each call has a request id, so a retry cannot take effect twice.
 async fn fill(client: &Client, room: u32, bytes: u64) -> Result<()> {
     let name = format!("rooms/filled-{room}");
     let create = CreateRoomRequest { name: name.clone(), request_id: format!("room-{room}"), ..Default::default() };
@@ -143,8 +144,8 @@ async fn fill(client: &Client, room: u32, bytes: u64) -> Result<()> {
     Ok(())
 }
 
-/// Waits until all replicas of all Raft groups are voters that have caught up. Returns the time from `began` until the
-/// first shard replica of the wiped `host` was a voter.
+/// Waits until all replicas of all Raft groups are voters that have caught up. Returns how long after `began` the first
+/// shard replica on `host` became a voter. `host` is the host whose data was wiped.
 async fn wait_for_full_redundancy(
     cluster: &mut Cluster,
     host: usize,

@@ -1,7 +1,7 @@
 //! Writers that run while the cluster changes: one session per shard, which sends numbered items and records each call.
 //!
-//! A writer has one send in flight, and never repeats a send that failed. [`check`] compares the queues with the
-//! records, and [`retries`] reads how often the gateway retried.
+//! A writer has one send in flight, and never repeats a send that failed. [`check`] compares the contents of the queues
+//! with the recorded calls. [`retries`] reads how often the gateway retried.
 
 mod check;
 mod retries;
@@ -29,14 +29,14 @@ pub const GATEWAY_METRICS: (&str, &str) = ("CONCLAVE_GATEWAY_METRICS", "true");
 pub const TICK: Duration = Duration::from_millis(10);
 /// Time after which a call without a reply counts as failed.
 const CALL_WITHIN: Duration = Duration::from_secs(30);
-/// Project of the test cluster's tokens.
+/// Name of the project that the test cluster's tokens give access to.
 const PROJECT: &str = "default";
 
-/// Function that returns the current interval between the calls of a shard's writer. The interval is a multiple of
-/// [`TICK`].
+/// Function that returns the current interval between two sends of the writer for a shard. The interval is a multiple
+/// of [`TICK`].
 pub type Pace = Arc<dyn Fn(ShardId) -> Duration + Send + Sync>;
 
-/// One send of a writer.
+/// Record of one call in which a writer sent a queue item.
 #[derive(Debug, Clone)]
 pub struct Call {
     pub began: Instant,
@@ -45,7 +45,7 @@ pub struct Call {
     pub failure: Option<String>,
 }
 
-/// Everything that one writer did.
+/// Record of all calls that one writer made.
 struct History {
     shard: ShardId,
     queue: String,
@@ -64,7 +64,7 @@ pub struct Writers {
     gateway_retries_before: u64,
 }
 
-/// The calls of all writers, and the result of checking them.
+/// The calls that all writers made, and the result of checking the queues' contents against those calls.
 pub struct Outcome {
     /// Calls of each shard's writer, oldest first.
     pub calls: BTreeMap<ShardId, Vec<Call>>,
@@ -93,7 +93,7 @@ impl Writers {
         let stop = Arc::new(AtomicBool::new(false));
         let mut tasks = JoinSet::new();
         for (session, history) in sessions {
-            // Spread the writers over one interval, so that they do not all send at the same moment.
+            // Stagger the writers' first sends over one send interval, so that they do not all send at the same moment.
             let first = Instant::now() + pace(history.shard) * u32::from(history.shard.0) / u32::from(count);
             tasks.spawn(write(session, history, first, pace.clone(), stop.clone()));
         }
@@ -105,7 +105,8 @@ impl Writers {
         &self.rooms
     }
 
-    /// Waits for the calls in flight, then reads every queue and compares it with its writer's record.
+    /// Stops the writers and waits for their calls in flight. Then compares the items in each writer's queue with the
+    /// calls that the writer recorded.
     pub async fn stop_and_check(self, cluster: &Cluster) -> Result<Outcome> {
         self.stop.store(true, Ordering::Relaxed);
         let histories = self.tasks.join_all().await;
@@ -167,7 +168,8 @@ impl Outcome {
         self.calls.values().flatten()
     }
 
-    /// Returns the rows for the longest call, failed calls, retries and the check of the queues.
+    /// Returns the report's rows: the longest call, the number of failed calls, the numbers of retries, and the number
+    /// of queues with a lost, repeated or reordered item.
     pub fn rows(&self, config: &str) -> Vec<Row> {
         let longest = self.all_calls().map(|call| call.took).max().unwrap_or_default();
         let failures: Vec<&String> = self.all_calls().filter_map(|call| call.failure.as_ref()).collect();

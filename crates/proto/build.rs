@@ -25,8 +25,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Cargo watches the directory recursively, so new files are picked up automatically.
     println!("cargo::rerun-if-changed={}", root.display());
 
-    // The internal package comes first. It imports public files, so this step also writes a part of the public package,
-    // which the next step replaces with the whole.
+    // Generate the internal package first. It imports some public files, so this step also writes an incomplete version
+    // of the public package. The next step overwrites that with the complete version.
     let internal = compile(&root, &find_proto_files(&root.join("conclave/internal"))?)?;
     configure().compile_fds(internal.file_descriptor_set())?;
 

@@ -89,7 +89,7 @@ pub struct PageState {
     pub cursors: Vec<String>,
     /// Save status of the edits made in this window: `none`, `waiting` (not yet durable) or `kept` (durable).
     pub durability: String,
-    /// Revision of the window's last edit that is known to be durable.
+    /// Revision of the last edit made in this browser window that is known to be durable.
     pub revision: u64,
     pub people: Vec<String>,
     pub log: Vec<String>,
@@ -101,7 +101,7 @@ pub struct PageState {
 #[derive(Debug, Clone, Deserialize)]
 pub struct BrowserActivity {
     pub hosts: Vec<String>,
-    /// Errors and warnings in the windows' consoles.
+    /// Errors and warnings in the JavaScript consoles of the browser's windows.
     pub complaints: Vec<String>,
 }
 

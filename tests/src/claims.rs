@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::time::timeout;
 
-/// Test timeout, far above the normal duration of any such test.
+/// Timeout of one test, far above the normal duration of a test that uses real processes.
 const TEST_WITHIN: Duration = Duration::from_secs(120);
 
 /// Runs a test with a timeout.

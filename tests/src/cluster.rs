@@ -25,7 +25,7 @@ use crate::process::{Launch, Process};
 pub const CLUSTER_TOKEN: &str = "a-cluster-token-for-tests-only";
 
 /// Environment variable that switches the balancing of leaders off, for tests in which leaders must stay where they
-/// are. Version 0.1.0 refuses this variable.
+/// are. A binary of Conclave 0.1.0 rejects this variable.
 pub const STABLE_LEADERS: (&str, &str) = ("CONCLAVE_CLUSTER_BALANCE_LEADERS_AFTER", "off");
 
 pub struct Cluster {

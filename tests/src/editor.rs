@@ -73,9 +73,9 @@ pub fn replay_trace_locally(trace: &ConcurrentTrace) -> Result<Bytes> {
     Ok(whole.diff(&Clocks::new())?)
 }
 
-/// Pushes an author's recorded edits through a session, with as many edits in flight as the session allows. Before each
-/// edit, applies exactly the updates of other authors that this author had seen in the recording. Buffers updates that
-/// arrive before an edit needs them.
+/// Replays one author's edits from a recorded editing trace through a session, with as many edits in flight as the
+/// session allows. Before each edit, applies exactly those updates of other authors that this author had seen at that
+/// point of the recording. Updates that arrive earlier wait in a buffer.
 pub async fn push_edits_of_author(
     session: &Session,
     document: &str,
@@ -90,8 +90,8 @@ pub async fn push_edits_of_author(
     let mut replies = FuturesOrdered::new();
     let mut remaining = edits.iter().peekable();
     while remaining.peek().is_some() || !replies.is_empty() {
-        // Number of the other author's edits that must be applied before the next edit. This code assumes a trace with
-        // two authors.
+        // Number of the other author's edits that must be applied before this author makes its next edit. This code
+        // assumes a trace with two authors.
         let needed = remaining.peek().map(|next| next.after.iter().sum::<usize>() - next.after[author]);
         while needed.is_some_and(|needed| merged < needed)
             && let Some(update) = waiting.pop_front()

@@ -13,7 +13,8 @@ const REPORT: &str = "CONCLAVE_REPORT";
 /// Upper bound for the median failover time after the loss of a host.
 const MEDIAN_FAILOVER: Duration = Duration::from_secs(2);
 const ENOUGH_FOR_A_MEDIAN: usize = 5;
-/// Upper bound for the p99 failover time. A failover can exceed this bound when a split vote forces a second election.
+/// Upper bound for the p99 failover time. The bound does not apply to every failover, because a split vote occasionally
+/// forces a second election.
 const P99_FAILOVER: Duration = Duration::from_secs(3);
 /// Timeout for any single failover: enough for three elections in a row.
 pub const FAILOVER_WITHIN: Duration = Duration::from_secs(6);
@@ -107,8 +108,8 @@ impl Evidence {
     }
 }
 
-/// Reads a suite's size, such as its number of power cuts, from an environment variable. If the variable is not set,
-/// returns the argument `own` as the default.
+/// Reads a suite's size, such as its number of power cuts, from an environment variable. Returns `own` if the variable
+/// is not set.
 pub fn size(variable: &str, own: u64) -> u64 {
     std::env::var(variable).ok().and_then(|size| size.parse().ok()).unwrap_or(own)
 }

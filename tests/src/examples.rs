@@ -17,7 +17,7 @@ const BUILT: &str = ".built";
 
 /// The example programs of one language.
 pub struct Example {
-    /// Name of the program's folder in `tests/clients`, and of the room that it creates.
+    /// Name of the language's folder in `tests/clients`. The example program gives its room the same name.
     pub language: &'static str,
     /// The last file that the program's build creates. If the file exists, the program is built.
     built: &'static str,
@@ -51,7 +51,8 @@ pub const JAVA: Example = Example {
 };
 
 impl Example {
-    /// Returns the folder of the built programs. Fails if the tools of the language are missing.
+    /// Returns the folder of the built example programs. Fails if they are not built, for example because the
+    /// language's build tools are missing.
     pub fn folder(&self) -> Result<PathBuf> {
         let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
         let folder = std::env::var_os(FOLDER).map_or_else(own, PathBuf::from).join(self.language);

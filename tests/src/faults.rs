@@ -1,8 +1,9 @@
 //! Injects two kinds of faults into hosts. A crash point is a place in the code where a host pauses itself. A planted
 //! bug is a deliberate bug that the tests must catch.
 //!
-//! The hosts run the fault-injection build, see the crate `conclave-faults`. A host that reaches its crash point pauses
-//! with all its connections open. The test detects the pause and kills the host, cuts its power, or resumes it.
+//! The hosts run a build with fault injection; see the crate `conclave-faults`. A host that reaches its crash point
+//! pauses with all its connections open. The test detects the pause, and then kills the host, cuts its power, or lets
+//! it continue.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -20,8 +21,8 @@ const WITHIN: Duration = Duration::from_secs(180);
 const LAST_LINES: usize = 30;
 /// Timeout for all replicas to catch up. Even an empty replica needs only seconds.
 const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
-/// Maximum number of attempts to make a host the leader. Each attempt succeeds about half of the time, and usually one
-/// is enough.
+/// Maximum number of attempts to make a host the leader. Each attempt succeeds about half of the time, so the limit is
+/// almost never reached.
 const LEAD_ATTEMPTS: usize = 12;
 
 /// Lock that lets only one test run at a time. On a two-core machine, two concurrent clusters would distort each
@@ -39,7 +40,8 @@ pub fn run_with_fault_injection(
     run_test_on_site(name, layout, || Site::start_with_fault_injection(layout, environment), test);
 }
 
-/// Runs a test on the [`Site`] that the closure `site` creates.
+/// Runs `test` on a [`Site`]: a cluster with the machines into which the test can inject faults. The closure `site`
+/// creates it.
 pub fn run_test_on_site(
     name: &str,
     layout: Layout,
@@ -72,8 +74,8 @@ impl Site {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, Some(""));
     }
 
-    /// Makes this host run with the deliberate bug that the test's own `CONCLAVE_PLANTED_BUG` selects, if any. Takes
-    /// effect at the host's next start.
+    /// Lets this host inherit `CONCLAVE_PLANTED_BUG` from the test process. If that variable is set, the host runs with
+    /// the deliberate bug that it selects. Takes effect at the host's next start.
     pub fn enable_planted_bug(&mut self, host: usize) {
         self.cluster_mut().set_host_environment(host, PLANTED_BUG, None);
     }
@@ -101,7 +103,7 @@ impl Site {
         self.start_host(host)
     }
 
-    /// Returns true if the host is paused at its crash point.
+    /// Returns true if the host has paused itself at its crash point, a place in the code that the test selected.
     pub fn is_paused_at_crash_point(&self, host: usize) -> Result<bool> {
         let pid = self.cluster().host_pid(host).context("the host does not run")?;
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;

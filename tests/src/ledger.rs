@@ -31,7 +31,7 @@ use conclave_workload::patience::{POLL, eventually};
 
 /// Interval between two reads of one room.
 const READ_EVERY: Duration = Duration::from_millis(100);
-/// Timeout of a read. A read that times out is ignored.
+/// Timeout for one of the periodic reads of a room. A read that times out is ignored.
 const READ_WITHIN: Duration = Duration::from_secs(5);
 
 pub struct Ledger {
@@ -52,7 +52,8 @@ impl Ledger {
         Ledger::open_with_room_prefix(client, "ledger", rooms).await
     }
 
-    /// Like [`Ledger::open`], but the room names start with `prefix`, so that several ledgers can share a cluster.
+    /// Like [`Ledger::open`], but the room names start with `prefix`, so that several `Ledger` workloads can use one
+    /// cluster.
     pub async fn open_with_room_prefix(client: Client, prefix: &str, rooms: usize) -> Result<Ledger> {
         let (stop, stopped) = watch::channel(false);
         let mut ledger = Ledger { client, books: Vec::new(), marks: Vec::new(), stop, tasks: JoinSet::new() };
@@ -96,8 +97,7 @@ impl Ledger {
         }
     }
 
-    /// Returns how many new writes have been acknowledged since [`Ledger::flow`] was last called. Writes submitted
-    /// before that call do not count.
+    /// Returns the number of acknowledged writes that were submitted after the last call of [`Ledger::flow`].
     pub fn new_writes_acknowledged_since_last_wait(&self) -> u64 {
         let since = |(book, mark): (&SharedBook, &u64)| lock(book).acknowledged().saturating_sub(*mark);
         self.books.iter().zip(&self.marks).map(since).sum()

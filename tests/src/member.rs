@@ -24,18 +24,18 @@ use crate::editor::holds;
 use conclave_workload::dice::Dice;
 use conclave_workload::news::{Assembly, News, ROOT, news};
 
-/// Interval between two actions of one member.
+/// Interval between two actions of one simulated participant.
 const PACE: Duration = Duration::from_millis(40);
 
-/// Final state of the room after all members have stopped writing. Each member keeps receiving until its own view
-/// matches this state.
+/// Final state of the room after all test clients (members) have stopped writing. Each client keeps receiving events
+/// until its own copy matches this state.
 #[derive(Debug, Clone)]
 pub struct Complete {
     pub last_message: u64,
     pub clocks: Clocks,
 }
 
-/// The messages and the document text that one member has seen by the end of the test.
+/// The messages and the document text that one test client (a member of the room) has seen by the end of the test.
 #[derive(Debug)]
 pub struct Memory {
     /// Message bodies by revision: those that the member received and those that it posted.
@@ -85,7 +85,8 @@ pub fn name_of(index: usize) -> String {
 }
 
 impl Member {
-    /// Creates one of `count` members. `client` must hold a token for the member's name.
+    /// Creates the simulated participant number `index`, out of `count` in the room. `client` must hold a token for
+    /// that participant's name.
     pub fn new(index: usize, count: usize, room: &str, client: Client, seed: u64) -> Member {
         Member {
             name: name_of(index),
@@ -106,8 +107,9 @@ impl Member {
         }
     }
 
-    /// Performs random actions until the time `until`, and then signals `stopped`. Keeps receiving events until this
-    /// member has the last message and all document updates that `complete` describes.
+    /// Performs random actions until the time `until`, and then signals `stopped`. The test later publishes the room's
+    /// final state in `complete`. This member keeps receiving events until it has that state's last message and all of
+    /// its document updates.
     pub async fn live(
         mut self,
         until: Instant,
@@ -239,8 +241,8 @@ impl Member {
     fn send(&mut self, session: &Session) {
         let to = match self.dice.roll(3) {
             0 => Vec::new(),
-            // A chosen recipient may have just left the room. The response reports that, and the test does not treat it
-            // as a failure.
+            // A chosen recipient may have just left the room. The response then reports the missing recipient, which
+            // the test does not treat as a failure.
             some => (0..some).map(|_| name_of(self.dice.roll(self.others))).collect(),
         };
         let message = Some(NewMessage { r#type: "wave".into(), body: self.name.clone().into(), ..Default::default() });

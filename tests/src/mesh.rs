@@ -18,7 +18,7 @@ pub async fn start_cluster(hosts: usize, shards: u16, claim_ttl: Duration) -> Re
     Cluster::start_with(hosts, shards, &[("CONCLAVE_GATEWAY_MESH_CLAIM_TTL", &seconds(claim_ttl))]).await
 }
 
-/// Starts one more gateway with `--mesh-claim-ttl`.
+/// Starts one more gateway. `claim_ttl` becomes its `--mesh-claim-ttl`, the lifetime of an agent's claim on a task.
 pub fn start_extra_gateway(cluster: &Cluster, claim_ttl: Duration) -> Result<Gateway> {
     cluster.start_extra_gateway_with_flags(&["--mesh-claim-ttl".to_owned(), seconds(claim_ttl)])
 }
@@ -36,8 +36,8 @@ pub async fn create_account_key(cluster: &Cluster, name: &str) -> String {
     }
 }
 
-/// Waits until the gateway at `address` accepts an account's key and can list its meshworks. That needs feature level 2
-/// and a leader for every shard.
+/// Waits until the gateway at `address` accepts an account's key and can list the account's meshworks (teams of
+/// agents). Listing works only once the cluster is at feature level 2 and every shard has a leader.
 pub async fn wait_until_gateway_lists_meshworks(address: &str, key: &str) -> Result<()> {
     let account = Window::new(address, key);
     eventually("a gateway that serves meshworks", || async {

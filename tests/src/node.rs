@@ -34,7 +34,7 @@ const OLDEST_NODE: u32 = 18;
 /// fault to end and for the Yjs provider to reconnect afterwards.
 pub const WITHIN: Duration = Duration::from_secs(45);
 
-/// Installed packages needed to run editors.
+/// The installed Node and Python packages with which tests run Yjs editors.
 #[derive(Debug, Clone)]
 pub struct Kit {
     /// Folder that holds `node_modules`, and the Python `venv` if pycrdt is installed.
@@ -55,7 +55,7 @@ impl Kit {
         Ok(Kit { folder, extra_ca: None })
     }
 
-    /// Returns a kit whose Node editors also trust the CA in this PEM file.
+    /// Returns this `Kit`, changed so that the editors that it runs in Node also trust the CA in the PEM file `ca`.
     #[must_use]
     pub fn trusting(self, ca: &Path) -> Kit {
         Kit { extra_ca: Some(ca.to_owned()), ..self }
@@ -83,7 +83,8 @@ impl Kit {
         self.start_editor_with_release(opening.protocol.newest(), opening, &[])
     }
 
-    /// Starts an editor on a given provider release, with extra command-line options.
+    /// Starts an editor that uses the given release of its Yjs provider (client library), with extra command-line
+    /// options.
     pub fn start_editor_with_release(
         &self,
         release: Release,
@@ -147,7 +148,7 @@ pub struct Release {
 }
 
 impl Release {
-    /// All tested npm releases, oldest first.
+    /// All tested npm releases of the Yjs providers. The releases of each provider are listed oldest first.
     pub const ALL: [Release; 7] = [
         Release { protocol: Protocol::YWebsocket, package: "y-websocket-1" },
         Release { protocol: Protocol::YWebsocket, package: "y-websocket-2" },
@@ -170,7 +171,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// The providers that come from npm.
+    /// The protocols whose Yjs providers are npm packages. `Pycrdt` is not among them.
     pub const ALL: [Protocol; 2] = [Protocol::YWebsocket, Protocol::Hocuspocus];
 
     /// Returns the newest tested release of this Yjs provider.
@@ -205,7 +206,7 @@ impl Protocol {
 #[derive(Debug, Clone, Copy)]
 pub struct EditorOptions<'a> {
     pub protocol: Protocol,
-    /// `http://{host}:{port}`, or the same with `https`.
+    /// URL of the gateway: `http://{host}:{port}`, or the same with `https`.
     pub gateway: &'a str,
     pub room: &'a str,
     /// Document path. y-websocket puts it into the URL unescaped.
@@ -301,7 +302,8 @@ impl Editor {
         self.ask(json!({"do": "awareness", "state": state})).await.map(drop)
     }
 
-    /// Sends a stateless application message to the other editors. Only Hocuspocus supports this.
+    /// Sends a Hocuspocus "stateless" message, a custom message that is not part of the document, to the other editors.
+    /// y-websocket does not support this.
     pub async fn say(&mut self, payload: &str) -> Result<()> {
         self.ask(json!({"do": "stateless", "payload": payload})).await.map(drop)
     }
@@ -362,7 +364,7 @@ impl Editor {
         Ok(serde_json::from_value(self.ask(json!({"do": "read"})).await?)?)
     }
 
-    /// Returns the editor's status without its text.
+    /// Returns the editor's status, which does not include the document's text.
     pub async fn look(&mut self) -> Result<EditorStatus> {
         Ok(serde_json::from_value(self.ask(json!({"do": "look"})).await?)?)
     }
@@ -406,8 +408,8 @@ impl Editor {
                 if predicate(&answer) {
                     return Ok::<_, anyhow::Error>(answer);
                 }
-                // Wait for the next change. The editor emits `changed` for any change since the last query, so this
-                // wait cannot miss a change that happened right after the response.
+                // Wait for the next change. A change right after the last query is not missed, because the editor emits
+                // `changed` for any change since that query.
                 self.event("changed").await?;
             }
         };

@@ -15,19 +15,19 @@ struct State {
     began: Instant,
     last: Instant,
     longest: Duration,
-    /// Start of the longest gap, relative to the start of the measurement.
+    /// Start of the longest gap between two events, relative to the start of the measurement.
     longest_at: Duration,
     events: u64,
 }
 
 impl Progress {
-    /// Starts measuring now. The time until the first event counts as a gap.
+    /// Starts measuring the pauses between events. The time from now until the first event counts as a pause too.
     pub fn begin() -> Progress {
         let (began, none) = (Instant::now(), Duration::ZERO);
         Progress { state: Mutex::new(State { began, last: began, longest: none, longest_at: none, events: 0 }) }
     }
 
-    /// Records `events` events at the current time.
+    /// Adds `events` to the count of events, and updates the longest pause between two events.
     pub fn note(&self, events: u64) {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();

@@ -141,8 +141,8 @@ impl Receipts {
         SendItemsRequest { parent: self.queue.clone(), items, request_id, ..Default::default() }
     }
 
-    /// Receives all items in the queue and compares them with the acknowledged items. `unknown` lists items whose send
-    /// got no response; the queue may or may not contain them.
+    /// Receives all items in the queue, and checks them against the items whose send was acknowledged. `unknown` lists
+    /// items whose send got no response; the queue may or may not contain them.
     pub async fn settle(self, unknown: &[Bytes]) -> Result<()> {
         let held: Vec<Bytes> = self.receive_all().await?.into_iter().map(|delivery| delivery.body).collect();
         for (number, body) in self.sent.iter().enumerate() {
@@ -166,8 +166,8 @@ impl Receipts {
             if page.is_empty() {
                 break;
             }
-            // Ack each batch before receiving the next. A queue limits how many items may be leased at once. On a fast
-            // machine the test sends more items than that limit, so it cannot lease them all first.
+            // Ack each batch before receiving the next. Receiving all items first could fail: a queue limits how many
+            // items may be leased at once, and on a fast machine the test sends more than that.
             self.ack_page(number, &page).await?;
             deliveries.extend(page);
         }

@@ -36,14 +36,15 @@ const DELETION_EVERY: u32 = 10;
 /// Text that only refused commits insert.
 const REFUSED_TEXT: &str = "!";
 
-/// A number of actions at a fixed interval.
+/// Schedule of `count` actions, one every `interval`.
 #[derive(Debug, Clone, Copy)]
 pub struct Schedule {
     pub count: u32,
     pub interval: Duration,
 }
 
-/// The results of a run. Latencies count from the scheduled time to the response.
+/// The results of a run. Each latency is measured from the time at which the request was scheduled to be sent until its
+/// response.
 #[derive(Debug, Default)]
 pub struct Observations {
     pub keystroke_latencies: Vec<Duration>,
@@ -52,7 +53,7 @@ pub struct Observations {
     pub commit_latencies: Vec<Duration>,
     /// Time from the start of the run to the response to the last commit.
     pub commits_took: Duration,
-    /// Number of commits that were refused as intended.
+    /// Number of commits that the test meant to be refused, and that were refused.
     pub refused_commits: usize,
     /// Errors of the commits that should have succeeded, because their condition was true.
     pub unexpected_commit_errors: Vec<ClientError>,
@@ -60,8 +61,9 @@ pub struct Observations {
     pub text: String,
 }
 
-/// Runs the editors and the commit authors, one for each of the `clients`. `keystrokes` is the schedule of each editor,
-/// and `commits` is the schedule of all commit authors together. Has no time limit of its own.
+/// Runs editors that type in a document, and authors that commit to the same document. Each editor and each author uses
+/// one of the `clients`. `keystrokes` is the schedule of each editor, and `commits` is the schedule of all commit
+/// authors together. Has no time limit of its own.
 pub async fn type_and_commit(
     clients: Vec<Client>,
     room: &str,
@@ -70,8 +72,8 @@ pub async fn type_and_commit(
 ) -> Result<Observations> {
     ensure!(clients.len() == EDITORS + COMMIT_AUTHORS, "each author needs a client");
     let (room, observed) = (format!("rooms/{room}"), RefCell::default());
-    // Retry a first write until it succeeds. The write needs the new feature level, and the gateway and the room's
-    // leader may learn of that level a moment after the caller.
+    // Retry a first write until it succeeds. Writing a state entry needs the cluster's latest feature level. The
+    // gateway and the room's leader may learn of that level a moment later than the test.
     let put = PutEntryRequest { name: format!("{room}/state/started"), ..Default::default() };
     eventually("the first entry", || async { Ok(clients[0].put_entry(put.clone()).await?) }).await?;
     let authors = clients.into_iter().enumerate().map(|(number, client)| Author::open(client, &room, number));
@@ -103,7 +105,7 @@ async fn require_equal_texts(authors: &[Author]) -> Result<String> {
     Ok(text)
 }
 
-/// An editor or a commit author, with its copy of the document.
+/// A client that writes to the document, either by typing or with commits, and its copy of the document.
 struct Author {
     number: usize,
     client: Client,
@@ -138,7 +140,8 @@ impl Author {
         Ok(())
     }
 
-    /// Pushes one update for each keystroke, without waiting for earlier responses. Repeats a push after NEED_SYNC.
+    /// Sends one document update for each keystroke, without waiting for earlier responses. Resends an update that the
+    /// server refuses with NEED_SYNC.
     async fn type_keys(&self, begun: Instant, keystrokes: Schedule, observed: &RefCell<Observations>) -> Result<()> {
         let push = |due: Instant, update: Bytes| {
             let reply = self.session.push_update(self.push_request(update.clone()));
@@ -206,9 +209,10 @@ impl Author {
     /// Changes the author's entry, and then sends a commit that requires the entry's old revision. Fails unless the
     /// commit is refused. Returns the entry's new revision.
     ///
-    /// If the commit is sent as a session frame, it follows the put without waiting for the put's reply. The leader
-    /// then usually checks the commit before the put is applied, and wrongly expects that the commit's document updates
-    /// will be applied. This case is the most likely to disturb the document's editors.
+    /// If the commit is sent as a session frame, it is sent right after the put that changes the entry, without waiting
+    /// for the reply. The leader then usually checks the commit before the put is applied. So the leader wrongly
+    /// expects the commit to succeed and its document updates to be applied. Of all refused commits, such a commit is
+    /// the most likely to disturb the document's editors.
     async fn provoke_commit_conflict(&self, mut request: CommitRequest) -> Result<u64> {
         let refused_update = Replica::new(yjs_client(EDITORS + COMMIT_AUTHORS)).insert(ROOT, 0, REFUSED_TEXT)?;
         let kind = Some(commit_write::Kind::PushUpdate(self.push_request(refused_update)));

@@ -2,9 +2,8 @@
 //! faults.
 //!
 //! [`Cluster`] controls the processes. The [`Layout`] specifies whether each host gets its own disk image, network
-//! namespace and clock. A test that uses disk images, network namespaces or separate clocks runs inside [`enclosed()`],
-//! which cleans them up. [`damage`] corrupts the files of a stopped host. [`supervision`] restarts a host that has
-//! exited by itself.
+//! namespace and clock. A test that uses any of these runs inside [`enclosed()`], which removes them afterwards.
+//! [`damage`] corrupts the files of a stopped host. [`supervision`] restarts a host that has exited by itself.
 
 pub mod clock;
 pub mod damage;
@@ -66,8 +65,8 @@ pub struct Layout {
     pub clocks: Clocks,
 }
 
-/// Size of a host's disk image, which is a sparse file. Once a disk has been full, RocksDB resumes writing by itself
-/// only when 64 GiB are free. The image must therefore be larger than 64 GiB.
+/// Size of a host's disk image, which is a sparse file. After a write has failed on a full disk, RocksDB resumes
+/// writing by itself only when 64 GiB are free. The image must therefore be larger than 64 GiB.
 pub const IMAGE_MIB: u64 = 80 << 10;
 
 impl Layout {
@@ -77,8 +76,8 @@ impl Layout {
         Layout { hosts, shards, disks: Disks::Shared, wires: Wires::Loopback, clocks: Clocks::Shared }
     }
 
-    /// Returns a layout in which each host has its own disk image, network namespace and clock, so that every kind of
-    /// fault can be injected.
+    /// Returns a cluster configuration in which each host has its own disk image, network namespace and clock, so that
+    /// every kind of fault can be injected.
     pub fn full(hosts: usize, shards: u16) -> Layout {
         let disks = Disks::Images { mib: IMAGE_MIB };
         Layout { hosts, shards, disks, wires: Wires::Namespaces, clocks: Clocks::PerHost }
@@ -257,8 +256,8 @@ impl Site {
 
     /// Damages a file of a stopped host. Returns `None` if the host has no file of the kind `part`.
     ///
-    /// First reverts the bit flips that earlier calls left on other hosts. Conclave does not guarantee to survive
-    /// damage to two of the three replicas at once.
+    /// Before it damages the file, this reverts the bit flips that earlier calls left on other hosts. Conclave does not
+    /// guarantee to survive damage to two of the three replicas at once.
     pub fn damage(&mut self, host: usize, part: Part, kind: Kind, dice: &mut Dice) -> Result<Option<Damage>> {
         ensure!(!self.cluster.is_host_running(host), "host {host} runs: its files are not to be touched");
         for (_, hidden) in self.damages.extract_if(.., |(damaged, _)| *damaged != host) {

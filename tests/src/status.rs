@@ -43,7 +43,8 @@ pub async fn whole(cluster: &Cluster) -> Result<()> {
     check_full_replication_on_hosts(cluster, &(0..cluster.hosts()).collect::<Vec<_>>()).await
 }
 
-/// Like [`whole`], but a host that holds no replicas does not have to answer.
+/// Checks that all groups are fully replicated, like [`whole`]. Unlike that check, it passes even if a host that holds
+/// no replicas does not answer.
 pub async fn check_replication_on_answering_hosts(cluster: &Cluster) -> Result<()> {
     let mut answering = Vec::new();
     for host in cluster.running_hosts() {

@@ -1,7 +1,7 @@
-//! A TCP proxy in front of a host. It flips bits in message bodies that contain a marker.
+//! A TCP proxy in front of a host. It flips bits in message bodies that contain the byte string `MARK`.
 //!
-//! This simulates corruption in transit. The TCP checksum misses about one damaged segment in 65,536, and a switch or
-//! network card with bad memory damages many segments.
+//! This simulates corruption in transit that TCP does not detect. The TCP checksum misses about one damaged segment in
+//! 65,536. A switch or network card with bad memory damages enough segments for some to get through.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -8,8 +8,8 @@
 //! damage never hits a majority: the test damages no store while another store is being rebuilt. With two of the three
 //! copies damaged, data would be lost.
 //!
-//! [`schedule`] chooses the next fault, [`stage`] injects it, [`outage`] computes outage times from the history, and
-//! [`report`] formats the result.
+//! [`schedule`] chooses the next fault, and [`stage`] injects it. [`outage`] computes outage times from the recorded
+//! requests and responses, and [`report`] formats the result.
 
 pub mod kind;
 pub mod outage;
@@ -33,7 +33,7 @@ use report::Summary;
 use schedule::Schedule;
 use stage::FaultInjector;
 
-/// Number of rooms under load. With this many rooms, most of the four shards get some load.
+/// Number of rooms under load. It is enough for most of the cluster's four shards to get a room.
 const ROOMS: usize = 4;
 const PARTICIPANTS: usize = 4;
 /// Time without faults at the start and at the end of a run.
@@ -48,12 +48,12 @@ const SECONDS_PER_FAULT: u64 = 8;
 /// write-ahead log, so the host must start a new segment. The host then flushes the previous segment's data to SST
 /// files, and needs disk space for those files.
 const SENDS_ON_A_FULL_DISK: u32 = 24;
-/// Minimum number of large items per minute.
+/// Minimum number of large items that the workload must send per minute of the run.
 const LARGE_ITEMS_PER_MINUTE: u64 = 10;
-/// A torture run must inject a `DiskFull` fault and a `DiskFullThenKill` fault at least once each per this many
-/// seconds.
+/// Sets the minimum frequency of full-disk faults. For every this many seconds of its duration, a torture run must
+/// inject one `DiskFull` fault and one `DiskFullThenKill` fault.
 const SECONDS_PER_FULL_DISK: u64 = 300;
-/// Minimum number of operations of each kind per second, despite the faults.
+/// Minimum rate that a torture run must reach for each kind of operation, despite the faults.
 const OPERATIONS_PER_SECOND: u64 = 2;
 
 #[derive(Debug, Clone)]
@@ -122,8 +122,8 @@ async fn act(
             schedule.needs_full_replication() && stage.has_no_active_fault() && stage.is_fully_replicated().await;
         if let Some(choice) = schedule.choose(&stage.situation(&leaders, is_whole)) {
             if choice.kind.fills_a_disk() {
-                // Send large items, so that the host with the full disk needs more space. The choice of room does not
-                // matter, because all shards of a host share one write-ahead log.
+                // Send large items, so that the host with the full disk needs more space. Any room will do, because all
+                // shards of a host share one write-ahead log.
                 workload.send_max_size_items(choice.hosts[0] % ROOMS, SENDS_ON_A_FULL_DISK);
             }
             stage.inflict(choice, &leaders).await?;

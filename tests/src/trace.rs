@@ -48,7 +48,8 @@ pub struct ConcurrentEdit {
     pub patches: Vec<Patch>,
 }
 
-/// File format of a concurrent trace: a graph in which each edit lists its parent edits.
+/// File format of a recording in which several authors type at the same time. The edits form a graph: each edit lists
+/// its parent edits.
 #[derive(Deserialize)]
 struct Recorded {
     #[serde(rename = "endContent")]
@@ -66,8 +67,8 @@ struct RecordedEdit {
     patches: Vec<Patch>,
 }
 
-/// Loads the trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, generates a trace in which two
-/// authors take turns.
+/// Loads the recorded editing trace `name`, which has several authors. If `CONCLAVE_TRACES` is not set, instead
+/// generates a trace of `stand_in_edits` edits, in which two authors take turns.
 pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<ConcurrentTrace> {
     let Some(path) = trace_file_path(name) else {
         eprintln!("CONCLAVE_TRACES is not set: two generated authors who take turns stand in for {name}");
@@ -92,7 +93,7 @@ pub fn load_concurrent_trace(name: &str, stand_in_edits: usize) -> Result<Concur
     Ok(ConcurrentTrace { end: recorded.end, authors })
 }
 
-/// Turns a one-author trace into a two-author trace, in which the authors take turns making several edits each.
+/// Turns an editing trace of one author into a trace of two authors, who take turns making several edits each.
 fn split_between_two_authors(trace: Trace) -> ConcurrentTrace {
     const TURN: usize = 20;
     let mut authors = vec![Vec::new(), Vec::new()];

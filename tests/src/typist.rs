@@ -1,4 +1,5 @@
-//! A client that sends an editing trace to a queue, and consumers that receive it and rebuild the text.
+//! Provides a client that sends a recorded sequence of text edits to a queue, and consumers that receive the edits and
+//! rebuild the text.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -121,8 +122,8 @@ fn check_and_count_acks(acked: AckDeliveriesResponse, progress: &Progress) -> Re
     Ok(())
 }
 
-/// Rebuilds the text from deliveries, which arrive from several consumers in any order. Checks that each position
-/// arrives exactly once.
+/// Rebuilds the text from the edits in `deliveries`, which arrive from several consumers in any order. Checks that each
+/// queue item arrives exactly once.
 pub async fn rebuild(mut deliveries: mpsc::Receiver<Delivery>, count: usize) -> Result<String> {
     let mut text = Text::default();
     let mut early: BTreeMap<u64, Delivery> = BTreeMap::new();
@@ -179,8 +180,8 @@ pub async fn send_edits_and_rebuild_text(
     });
     let text = rebuild(deliveries, count).await;
     stop.store(true, Ordering::Relaxed);
-    // If a consumer or the sender failed, return that error. It explains more than the resulting error about an
-    // incomplete text.
+    // If a consumer or the sender failed, return its error first. Such a failure also leaves the text incomplete, but
+    // the error about the text would not show the cause.
     for consumer in consuming {
         consumer.await??;
     }

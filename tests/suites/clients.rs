@@ -1,11 +1,12 @@
 //! Tests that the example clients in Python, Node, Go and Java survive the loss of a host, the loss of the gateway, and
 //! dropped packets.
 //!
-//! Each program is built from the published protos with its language's usual tools, and implements the resume rule of
-//! `docs/resume.md` itself. At the end it prints what the cluster acknowledged and what it received.
+//! Each client program is built from the published protos with its language's usual tools. It uses no Conclave library,
+//! and resumes broken streams itself as `docs/resume.md` describes. At the end it prints which of its writes the
+//! cluster acknowledged, and what it received from the cluster.
 //!
-//! A second program in each language uses `Commit` to make each of its effects happen exactly once. The test of that
-//! program checks the result by reading the room afterwards.
+//! A second program in each language uses `Commit` to process each job exactly once. The test of that program checks
+//! the result by reading the room afterwards.
 
 use std::path::Path;
 use std::time::Duration;
@@ -29,9 +30,11 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 const ITEMS: u64 = 600;
-/// Number of jobs that an exactly-once program sends and processes. The jobs are the numbers from 1 to `JOBS`.
+/// Number of jobs that the example program for exactly-once processing sends and processes. The jobs are the numbers
+/// from 1 to `JOBS`.
 const JOBS: u64 = 10;
-/// Numbers of sent items at which the test kills the leader, restarts the leader, and kills the gateway.
+/// Number of sent items after which the test kills the leader. The next two constants say when the test restarts the
+/// leader and when it kills the gateway.
 const HOST_LOST_AT: u64 = 100;
 const HOST_BACK_AT: u64 = 200;
 const GATEWAY_LOST_AT: u64 = 350;
@@ -55,8 +58,8 @@ struct ProgramOutput {
     sent: Vec<u64>,
     /// Numbers of the items that were received and acked, with one entry per successful ack.
     received: Vec<u64>,
-    /// Numbers of the messages that the program posted. The next field, `followed`, lists those that its subscription
-    /// received.
+    /// Numbers of the messages that the program posted. The next field, `followed`, lists the messages that the program
+    /// received through its subscription.
     posted: Vec<u64>,
     followed: Vec<u64>,
     /// Number of gRPC streams that the program's session used: one, plus one per reconnect.
@@ -98,7 +101,7 @@ async fn lose(example: &Example, client: &Client, cluster: &Mutex<Cluster>) -> R
     cluster.lock().await.restart_gateway()
 }
 
-/// Drops the packets of the program's connections while it works, and waits until it sends items again.
+/// Drops the network packets of the running example client. Waits until that client sends items again.
 async fn drop_packets_and_wait_for_recovery(example: &Example, client: &Client, gateway: &str) -> Result<()> {
     reach(example, client, PACKETS_LOST_AT).await?;
     drop_packets(gateway)?;
@@ -129,7 +132,7 @@ async fn run_with_packet_loss(example: &Example, folder: &Path, cluster: &Mutex<
     finish(example, program, &client, drop_packets_and_wait_for_recovery(example, &client, &gateway.address)).await
 }
 
-/// Waits for the program to exit while `losing` injects faults, and checks the program's output.
+/// Waits for the program to exit while the future `losing` injects faults. Then checks the program's output.
 async fn finish(
     example: &Example,
     program: Child,
@@ -185,7 +188,8 @@ async fn check_each_job_took_effect_once(client: &Client, room: &str) -> Result<
     let entries =
         client.list_entries(ListEntriesRequest { parent: room.to_owned(), ..Default::default() }).await?.entries;
     let stored: Vec<_> = entries.iter().map(|entry| (entry.key.clone(), entry.value.to_vec(), entry.version)).collect();
-    // An entry's version counts the writes to the entry, so version 1 shows that no commit overwrote the result.
+    // An entry's version counts the writes to the entry. Version 1 therefore shows that each job's result was written
+    // only once.
     let mut expected: Vec<_> = (1..=JOBS).map(|job| (format!("results/{job}"), square(job), 1)).collect();
     expected.sort();
     promise!(stored == expected, "the results are {entries:?}");
@@ -212,8 +216,8 @@ async fn run_exactly_once_test(name: &str, program: &'static Example) {
         let client = cluster.client_with_room("watcher", "other").await?;
         let token = cluster.token("newcomer").await?;
         cluster.wait_for_latest_feature_level().await?;
-        // The example programs do not retry after NOT_YET_AVAILABLE, so also wait until the gateway has learned the new
-        // feature level.
+        // The cluster has reached the latest feature level, but the gateway may not know that yet and would answer
+        // NOT_YET_AVAILABLE. The example programs do not retry after that error, so wait for the gateway too.
         let request = ListEntriesRequest { parent: "rooms/other".to_owned(), ..Default::default() };
         eventually("the gateway's feature level", || async { Ok(client.list_entries(request.clone()).await?) }).await?;
         let command_line = [program.exactly_once, &[program.language]].concat();

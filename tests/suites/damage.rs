@@ -4,12 +4,12 @@
 //! it hit data that is never read or was never synced. After any other damage, the host discards its store and rebuilds
 //! it from its peers.
 //!
-//! The next round stops a different host, and so verifies the repair: a write now reaches a quorum only with the
-//! repaired host. The test also reads back all acknowledged data.
+//! The next round stops a different host. A write can then reach a quorum only with the repaired host, so successful
+//! writes prove the repair. The test also reads back all acknowledged data.
 //!
-//! If a host has not read a flipped bit by the next round, the test flips the bit back. Left in place, the bit and the
-//! next round's damage would affect two of the three replicas at once. Conclave does not guarantee to survive two
-//! damaged replicas.
+//! A flipped bit goes unnoticed until the host reads it. If the bit is still unnoticed when the next round starts, the
+//! test flips it back. Otherwise the bit and the next round's damage would affect two of the three replicas at once.
+//! Conclave does not guarantee to survive two damaged replicas.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -23,15 +23,15 @@ use conclave_tests::site::damage::{Damage, Kind, Part, files, store};
 use conclave_tests::site::{Layout, Site, enclosed};
 use conclave_workload::dice::{Dice, seed_of_run};
 
-/// Number of files that `cargo xtask test` damages, one per round. A round takes about three seconds. `cargo xtask
-/// damage` defaults to 500.
+/// Number of files that this test damages under `cargo xtask test`, one file per round. A round takes about three
+/// seconds. Under `cargo xtask damage`, the default is 500 files.
 const DAMAGES: u64 = 60;
 const DAMAGES_VARIABLE: &str = "CONCLAVE_DAMAGES";
 const HOSTS: usize = 3;
 const SHARDS: u16 = 4;
 const ROOMS: usize = 4;
-/// Number of rounds before the test starts a new cluster. Each round reads back all data written so far, so rounds on
-/// one cluster get slower and slower.
+/// Number of rounds, each with one damaged store, after which the test starts a new cluster. Each round reads back all
+/// data written so far, so rounds on one cluster get slower and slower.
 const DAMAGES_A_CLUSTER: u64 = 30;
 /// Settings for every second cluster that the test starts. They keep the Raft log so short that a damaged host is
 /// rebuilt from snapshots. Receiving a snapshot creates temporary files, which the test can also damage.
@@ -45,7 +45,8 @@ const SERVE_WITHIN: Duration = Duration::from_secs(20);
 const REPAIR_WITHIN: Duration = Duration::from_secs(30);
 /// Timeout for the first part of a snapshot to arrive at an empty host.
 const STAGED_WITHIN: Duration = Duration::from_secs(10);
-/// Time that each damage round adds to the test's timeout. A round normally takes far less, even on a busy machine.
+/// Time added to the test's timeout for each round, in which the test damages one file. A round normally takes far
+/// less, even on a busy machine.
 const DAMAGE_WITHIN: Duration = Duration::from_secs(20);
 const START_WITHIN: Duration = Duration::from_secs(120);
 /// Each kind of file in a store must be damaged at least once per this many rounds.
@@ -73,7 +74,8 @@ async fn run(damages: u64) -> Result<()> {
     for part in Part::ALL {
         evidence.require(format!("{part:?} damaged"), damages / PARTS_EVERY);
     }
-    // Require fewer rounds that damage a temporary snapshot file, because only every second cluster uses snapshots.
+    // Temporary snapshot files need to be damaged less often than other files, because only half of the test's clusters
+    // use snapshots.
     evidence.require(format!("{:?} damaged", Part::Staged), damages / PARTS_EVERY / 4);
     let mut left = damages;
     for environment in [&[][..], &SHORT_LOGS].into_iter().cycle() {
@@ -97,7 +99,7 @@ struct Run<'a> {
     site: &'a mut Site,
     dice: &'a mut Dice,
     evidence: &'a mut Evidence,
-    /// True if hosts are rebuilt from snapshots.
+    /// True if a damaged host is rebuilt from Raft snapshots instead of from the log.
     is_staged: bool,
 }
 
@@ -121,8 +123,8 @@ impl Run<'_> {
             self.recover(&mut ledger, victim, &damage).await.with_context(|| format!("host {victim}, {damage}"))?;
             last = Some(victim);
         }
-        // Verify the host that was repaired last, by stopping another host. A write then reaches a quorum only if the
-        // repaired host works.
+        // Check that the most recently repaired host works, by stopping another host. Writes then need the repaired
+        // host for their quorum.
         let witness = self.another(last);
         self.stop(&mut ledger, witness).await?;
         self.site.start_host(witness)?;
@@ -162,9 +164,9 @@ impl Run<'_> {
         self.site.damage(victim, part, kind, self.dice)?.context("the store has no such file")
     }
 
-    /// Kills a host while it receives a snapshot. First corrupts the stopped host's store and starts the host, which
-    /// then switches to an empty store and needs snapshots. The kill comes as soon as the host has written a temporary
-    /// snapshot file.
+    /// Kills the host `victim` while it receives a snapshot. The host must be stopped at first. The function corrupts
+    /// the host's store and starts the host, which then switches to an empty store and needs snapshots. The function
+    /// kills the host as soon as the host has written a temporary snapshot file.
     async fn kill_while_receiving_snapshot(&mut self, victim: usize) -> Result<()> {
         let empties = self.site.damage(victim, Part::Current, Kind::Truncate, self.dice)?.context("no database")?;
         let before = store(self.site.data(victim))?;

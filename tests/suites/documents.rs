@@ -1,5 +1,5 @@
-//! Replays recorded editing traces into documents on a cluster of four real processes, with one client per author.
-//! Meanwhile the room's leader is killed with SIGKILL and restarted.
+//! Replays recorded editing traces into documents, with one client per author. The cluster consists of four real
+//! processes. During the replay, the room's leader is killed with SIGKILL and restarted.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -54,8 +54,8 @@ async fn rebuilt(cluster: &Cluster, host: usize, stores: RangeInclusive<u64>) ->
     wait_until_serving_at_address(cluster, cluster.host_address(host), stores).await
 }
 
-/// Like [`rebuilt`]: waits until the host at `address` serves, votes in all Raft groups, and has a store number in
-/// `stores`.
+/// Waits until the host at `address` serves requests, votes in all Raft groups, and has a store number in `stores`.
+/// Does the same as [`rebuilt`], for a host that is given by its address.
 async fn wait_until_serving_at_address(cluster: &Cluster, address: &str, stores: RangeInclusive<u64>) -> Result<()> {
     eventually("the host serves", || async {
         let status = cluster.status()?;
@@ -214,7 +214,7 @@ async fn wait_until_cluster_id_is_recorded(folder: &Path) -> Result<()> {
     eventually("a folder that knows its cluster", || async { identity(folder, "cluster").map(drop) }).await
 }
 
-/// Reads one value from a data folder's identity file.
+/// Returns the value of the key `fact` in the file `conclave-identity` of a data folder.
 fn identity(folder: &Path, fact: &str) -> Result<String> {
     let text = fs::read_to_string(folder.join("conclave-identity"))?;
     let found = text.lines().find_map(|line| line.strip_prefix(&format!("{fact} = ")));
@@ -277,7 +277,8 @@ async fn a_second_host_on_a_folder_takes_over_when_the_first_exits() -> Result<(
         cluster.stop_host(2).await?;
         wait_until_serving_at_address(&cluster, &address, FIRST).await?;
 
-        // Kill host 0. A write now reaches a quorum only if the process that took over host 2's folder works.
+        // Kill host 0. A write now needs both remaining hosts for a quorum, so it proves that the process that took
+        // over host 2's folder works.
         cluster.kill_host(0)?;
         send(&client, 5).await?;
         ensure!(size(&client).await? == 15, "not everything acknowledged is there");

@@ -1,5 +1,5 @@
-//! Tests a room whose members randomly edit, post, send and leave while its leader is killed. Also tests that a crashed
-//! member's presence expires.
+//! Tests a room whose members randomly edit documents, post messages, send queue items and leave, while the room's
+//! leader is killed. Also tests that a crashed member's presence expires.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ async fn log(client: &Client, room: &str) -> Result<BTreeMap<u64, bytes::Bytes>>
     anyhow::bail!("the log ended before it was live")
 }
 
-/// Returns the host's state vector of a document.
+/// Opens a document and returns the state vector that the host reports for it.
 async fn clocks(client: &Client, document: &str) -> Result<conclave_types::Clocks> {
     let mut stream = client.open_document(OpenDocumentRequest { name: document.into(), ..Default::default() }).await?;
     while let Some(update) = stream.next().await {
@@ -218,7 +218,7 @@ async fn a_crashed_participant_is_removed_when_its_lease_expires() {
         };
         session.attach_participant(request).await?;
         ensure!(present(&client, "leases").await? == ["rooms/leases/participants/mortal"]);
-        // Drop the stream without closing the session.
+        // Dropping the session breaks its stream without a clean close, as a crash of the client would.
         drop(session);
         let died = Instant::now();
         eventually("the end of the lease", || async {

@@ -2,8 +2,9 @@
 //! switch on. The mutation check runs each scenario with its bug enabled, and expects the scenario to fail.
 //!
 //! Without a planted bug, the scenarios are ordinary tests. A failing scenario names the violated guarantee, see
-//! [`conclave_tests::violation`]. Each scenario enables its bug only at the step that it tests. A bug that is enabled
-//! from the start could keep the cluster from bootstrapping, and that failure would prove nothing.
+//! [`conclave_tests::violation`]. Each scenario enables its bug only at the step that it tests. If the bug were enabled
+//! from the start, the cluster might not even bootstrap. The scenario would then fail without showing that its checks
+//! detect the bug.
 
 use std::time::{Duration, SystemTime};
 
@@ -29,7 +30,7 @@ use prost::Message;
 use tokio::time::{Instant, timeout};
 
 const ROOM: &str = "targets";
-/// Environment that disables the planted bug until a test enables it on a host.
+/// Environment that turns off the bug that mutation testing injects. A test turns the bug on later, for single hosts.
 const NO_BUG: [(&str, &str); 1] = [("CONCLAVE_PLANTED_BUG", "")];
 
 /// Returns a cluster layout with three hosts and one shard. With one shard, all writes go to one Raft log, and the
@@ -63,7 +64,7 @@ fn others(site: &Site, host: usize) -> Vec<usize> {
     (0..site.hosts()).filter(|other| *other != host).collect()
 }
 
-/// Catches the planted bug that skips the log sync.
+/// Must fail if a host runs with the deliberately injected bug that skips syncing the Raft log.
 #[test]
 fn acknowledged_items_survive_a_power_cut_of_all_hosts() {
     let name = "acknowledged_items_survive_a_power_cut_of_all_hosts";
@@ -143,7 +144,7 @@ async fn acknowledge(client: &Client, queue: &str, delivery: conclave_proto::v1:
     answered.results().next().context("no result")
 }
 
-/// Catches the planted bug that serves a read without confirming leadership.
+/// Must fail when mutation testing injects the bug that serves a read without confirming leadership.
 #[test]
 fn a_replica_without_a_majority_answers_no_read() {
     /// Time for which the test keeps sending reads to the only running host. The period begins while the host is still
@@ -205,8 +206,8 @@ async fn claims(site: &Site) -> Result<Vec<u8>> {
     Ok(sign_claims(&secret, &claims, now))
 }
 
-/// Catches the planted bug in which a restarted leader continues to lead in its old term. The test sets a long election
-/// timeout, so that the killed leader is back before its leader lease ends.
+/// Catches a deliberately injected bug, in which a restarted leader continues to lead in its old term. The test sets a
+/// long election timeout, so that the killed leader has restarted before its leader lease ends.
 #[test]
 fn a_restarted_leader_does_not_resume_leading_in_its_old_term() {
     let slow = [("CONCLAVE_CLUSTER_ELECTION_MIN_MS", "3000"), ("CONCLAVE_CLUSTER_ELECTION_MAX_MS", "4000")];
@@ -242,7 +243,7 @@ fn parse_terms_as_leader(log: &str) -> Result<Vec<u64>> {
     lines.map(term).collect()
 }
 
-/// Catches the planted bug that drops the last log entry when the log is opened.
+/// Must fail when mutation testing injects the bug that drops the last Raft log entry on opening the log.
 #[test]
 fn the_last_entry_survives_a_power_cut_of_all_hosts() {
     run_with_fault_injection(
@@ -253,8 +254,8 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
             let mut receipts = Receipts::open(site.cluster(), ROOM).await?;
             receipts.send(20).await?;
             let all = [0, 1, 2];
-            // Cut the power of all hosts. The state machine's writes are not synced, so afterwards the last item exists
-            // only in the Raft log.
+            // Cut the power of all hosts. The state machine's writes are not synced to disk, so after the power cut the
+            // last sent item exists only in the Raft log.
             site.cut_power(&all)?;
             for host in all {
                 site.enable_planted_bug(host);
@@ -269,13 +270,13 @@ fn the_last_entry_survives_a_power_cut_of_all_hosts() {
 #[test]
 fn a_snapshot_corrupted_in_transit_is_refused() {
     const BEHIND: usize = 2;
-    /// Numbers of items with (`GENUINE`) and without (`PLAIN`) the marker bytes that the proxy corrupts. Together the
-    /// items trigger two compactions of the Raft log, which purge all marked items from the log. Marked items thus
-    /// reach the proxy only inside the snapshot.
+    /// Numbers of items to send. The `GENUINE` items contain a byte pattern that the proxy corrupts, and the `PLAIN`
+    /// items do not. Together the items trigger two compactions of the Raft log, which purge all items with the pattern
+    /// from the log. The pattern thus reaches the proxy only inside the snapshot.
     const GENUINE: usize = 150;
     const PLAIN: usize = 70;
-    /// Number of item bodies that the proxy corrupts. The proxy reaches this number during the first snapshot transfer,
-    /// so the second transfer arrives intact.
+    /// Number of item bodies that the proxy corrupts. All of them are in the first snapshot transfer, so the second
+    /// transfer arrives intact.
     const CHANGED: u64 = 5;
     let listen = free_address().expect("a free port");
     let furnish = |host: usize, place: NodeConfig| {

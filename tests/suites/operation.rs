@@ -17,7 +17,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
 
-/// Maximum write pause that a graceful stop of a leader may cause.
+/// Maximum time for which writes may stall when a leader's host is stopped gracefully.
 const PAUSE_LIMIT: Duration = Duration::from_millis(1_500);
 
 /// A running `conclave dev`, and the values from its startup message.
@@ -91,7 +91,7 @@ async fn refusal(arguments: &[&str], environment: &[(&str, &str)]) -> Result<Str
     Ok(errors)
 }
 
-/// A shell running a command that continues until it is interrupted.
+/// A shell that runs a long-lived command until the test interrupts it.
 struct Terminal {
     shell: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -99,7 +99,8 @@ struct Terminal {
 
 impl Terminal {
     fn open(mut shell: Command) -> Result<Terminal> {
-        // Use a separate process group, as a terminal does, so that SIGINT also reaches the command.
+        // Give the shell its own process group, as a terminal does. A SIGINT to that group then reaches both the shell
+        // and the command that it runs.
         let mut shell =
             shell.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let lines = BufReader::new(shell.stdout.take().context("standard output")?).lines();
@@ -157,7 +158,8 @@ async fn commands_suggested_by_conclave_dev_run_successfully() -> Result<()> {
         says(&printed(&typed("conclave status").output().await?)?, &["HOST", "serving"])?;
         let mut attached = Terminal::open(typed(attach))?;
         attached.until(&["dev", "user"]).await?;
-        // After a change of leader, the watcher gets the list of participants instead of the changes that it missed.
+        // If the leader changes, the watcher gets a snapshot of all participants instead of the events that it missed.
+        // Accept either output.
         watching.read_until_any_alternative_matches(&[&["dev  attached"], &["snapshot", "dev"]]).await?;
         attached.interrupt().await?;
         watching.read_until_any_alternative_matches(&[&["dev  detached"], &["snapshot", "nobody"]]).await?;
@@ -198,8 +200,8 @@ async fn data_survives_a_restart_and_a_host_of_another_cluster_refuses_the_folde
     .await
 }
 
-/// Checks that a host refuses to start on a data folder if its cluster settings differ from the folder's. `data` is the
-/// folder of a stopped `conclave dev` cluster.
+/// Checks that a host refuses to start if its cluster settings differ from those recorded in its data folder. `data` is
+/// the folder of a stopped `conclave dev` cluster.
 async fn check_folder_is_refused_with_other_cluster_settings(data: &Path) -> Result<()> {
     let plan: Value = serde_json::from_str(&std::fs::read_to_string(data.join("dev.json"))?)?;
     let token = plan["cluster_token"].as_str().context("a token")?;
@@ -308,8 +310,8 @@ async fn sigterm_hands_over_leadership_without_breaking_sessions() -> Result<()>
         let mut replies = FuturesOrdered::new();
         let mut sent = 0_u64;
         let mut answered = 0_u64;
-        // Keep sending until the host has exited, and for a while longer. If the exit caused an election, the test
-        // would then see the pause in the replies.
+        // Keep sending until the host has exited, and for a while longer. The extra time lets the test see the pause in
+        // the replies if the exit causes an election.
         let mut stopping = Box::pin(async { cluster.stop_host(leader).await.map(|()| Instant::now()) });
         let mut stopped_at = None;
         while stopped_at.is_none_or(|at: Instant| at.elapsed() < PAUSE_LIMIT) {

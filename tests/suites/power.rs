@@ -17,7 +17,7 @@ use conclave_workload::checks::{Demand, verify_history};
 use conclave_workload::dice::{Dice, seed_of_run};
 use conclave_workload::load::{Load, Workload};
 
-/// Number of power cuts in `cargo xtask test`, which takes about 90 seconds for them. Each kind of cut (one host, a
+/// Number of power cuts in `cargo xtask test`. They take about 90 seconds in total. Each kind of cut (one host, a
 /// majority, all hosts) occurs at least six times. A long run for a test report uses 100 cuts.
 const CUTS: u64 = 20;
 const CUTS_VARIABLE: &str = "CONCLAVE_POWER_CUTS";
@@ -26,13 +26,14 @@ const SHARDS: u16 = 4;
 /// Number of rooms whose acknowledged writes are verified after each power cut. With this many rooms, most shards hold
 /// at least one.
 const ROOMS: usize = 6;
-/// Number of rooms for the workload that uses every feature. The test checks that workload's recorded requests and
-/// responses at the end.
+/// Number of rooms for the workload that uses all features of Conclave. That workload records its requests and
+/// responses, and the test checks the recording at the end.
 const CHECKED_ROOMS: usize = 2;
-/// Minimum number of operations of each kind per power cut. With fewer operations, the final check of the recorded
-/// history would have too little to verify.
+/// Minimum number of operations of each kind that the workload must complete per power cut. With fewer operations, the
+/// final check of the recorded history would have too little to verify.
 const OPERATIONS_A_CUT: u64 = 2;
-/// The load must send at least one large item (1 KiB or more) per this many power cuts.
+/// Number of power cuts per required large item. On average, the workload must send at least one item of 1 KiB or more
+/// for every this many cuts.
 const CUTS_A_LARGE_ITEM: u64 = 2;
 /// Maximum random delay from the moment when writes succeed again to the next power cut. The delay leaves time for
 /// RocksDB flushes and filesystem writeback.
@@ -88,7 +89,7 @@ async fn run_power_cut_rounds(site: &mut Site, cuts: u64, seed: u64) -> Result<(
         let mut hosts: Vec<usize> = (0..HOSTS).collect();
         dice.shuffle(&mut hosts);
         hosts.truncate(victims);
-        // This sleep picks a random moment. It does not wait for a condition.
+        // Sleep so that the power cut comes at a random moment. The test is not waiting for any condition here.
         tokio::time::sleep(dice.time(LONGEST_CALM)).await;
         site.cut_power(&hosts)?;
         evidence.saw(kind);

@@ -89,7 +89,8 @@ async fn send(client: Client) -> Result<BTreeMap<u64, Instant>> {
     Ok(began)
 }
 
-/// An ack or nack in flight. The future yields the item's number, and true if the request was an ack that took effect.
+/// An ack or nack in flight. The future yields the item's number and the result, which is true only for an ack that
+/// took effect.
 type Settling = BoxFuture<'static, (u64, Result<bool, ClientError>)>;
 
 /// A streaming consumer that processes several items concurrently.
@@ -134,8 +135,8 @@ impl Worker {
                     }
                 }
                 _ = look.tick(), if self.counted.len() == good => {
-                    // All good items are acked. Keep nacking the remaining (poison) items until they are dead-lettered
-                    // and the queue is empty.
+                    // All items that can be processed are acked. The remaining items always fail: keep nacking them
+                    // until they are dead-lettered and the queue is empty.
                     let queue = client.get_queue(GetQueueRequest { name: QUEUE.into(), ..Default::default() }).await?;
                     if queue.queue.context("no queue")?.size == 0 {
                         break;

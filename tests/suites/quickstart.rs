@@ -2,9 +2,9 @@
 //! a real cluster. Also runs the quick start with the packaged binary, and tests what `conclave doctor` reports for a
 //! wrong setup.
 //!
-//! Every line of an `sh` block is a command. The `text` block after it holds the expected output, in which `…` matches
-//! text that varies between runs. If an `sh` block starts background commands or stores output in a variable, the whole
-//! block runs in one bash. Only the build commands in [`BUILDS`] are skipped.
+//! Every line of an `sh` block is a command. The `text` block that follows the `sh` block holds the expected output, in
+//! which `…` matches text that varies between runs. If an `sh` block starts background commands or stores output in a
+//! variable, the whole block runs in one bash process. Only the build commands in [`BUILDS`] are skipped.
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
@@ -23,7 +23,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
-/// Commands that build or run the project. The test skips them and starts its own cluster.
+/// Commands in the documentation that build or run the project. The test skips them and starts its own cluster.
 const BUILDS: [&str; 3] = ["cargo xtask dev", "cargo xtask test", "cargo xtask try"];
 /// Script that builds the release archive and the Debian package.
 const PACK: &str = "deploy/package/build.sh";
@@ -98,7 +98,8 @@ async fn run_block_in_bash(block: &str, environment: &[(&str, String)]) -> Resul
     run_and_collect_output_lines(bash, environment).await
 }
 
-/// Replaces the block's loopback ports with free ones, because the documented ports may be in use on a test machine.
+/// Replaces the loopback ports in a code block of the manual with free ones, because the documented ports may be in use
+/// on a test machine.
 fn replace_ports_with_free_ones(block: &str) -> Result<String> {
     const LOOPBACK: &str = "127.0.0.1:";
     let port = |rest: &str| rest.chars().take_while(char::is_ascii_digit).collect::<String>();
@@ -153,7 +154,8 @@ async fn run_commands_of_docs_page(path: &str, program: &Path) -> Result<()> {
     let _typing = TYPING.lock().await;
     let program = std::path::absolute(program)?;
     let cluster = start_cluster(&program)?;
-    // Wait until the cluster serves requests, by creating a room. The documentation pages do not use this room's name.
+    // Create a room, only to wait until the cluster serves requests. No documentation page uses this room's name, so
+    // the room cannot affect the page's commands.
     cluster.client_with_room("dev", "born").await?;
     run_commands_against_cluster(path, &program, &cluster).await
 }
@@ -164,8 +166,8 @@ async fn run_page_commands_with_room(path: &str) -> Result<()> {
     let program = std::path::absolute(binary()?)?;
     let cluster = start_cluster(&program)?;
     let client = cluster.client_with_room("dev", "first-room").await?;
-    // A new cluster refuses these methods until it has raised its feature level. Wait for that by retrying the deletion
-    // of an entry that does not exist, which leaves the room unchanged.
+    // A new cluster refuses key-value writes and commits until it has raised its feature level. To wait for that, retry
+    // the deletion of an entry that does not exist. This deletion leaves the room unchanged.
     let request = DeleteEntryRequest { name: "rooms/first-room/state/absent".into(), ..Default::default() };
     eventually("a write of state", || async { Ok(client.delete_entry(request.clone()).await?) }).await?;
     run_commands_against_cluster(path, &program, &cluster).await

@@ -44,7 +44,8 @@ fn slow_disks_cause_no_election_and_no_failed_send() {
     });
 }
 
-/// Sends batches sequentially until `until`, and returns their number. Any error fails the test.
+/// Sends batches one after another until the time `until`, and returns the number of batches sent. Any error fails the
+/// test.
 async fn send(client: &Client, until: Instant) -> Result<u64> {
     let body = Bytes::from(vec![b's'; ITEM_BYTES]);
     for batch in 1.. {

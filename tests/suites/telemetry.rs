@@ -43,7 +43,7 @@ use crate::prometheus::Prometheus;
 const QUEUE: &str = "rooms/lab/queues/jobs";
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CALLER: &str = "b7ad6b7169203331";
-/// Prometheus job name of the cluster.
+/// Name of the Prometheus scrape job that covers the test cluster.
 const JOB: &str = "conclave";
 
 /// Returns the workspace root of the checkout in which the test runs.

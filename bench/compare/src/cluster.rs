@@ -58,7 +58,8 @@ pub async fn measure_send_round<S: Sender + 'static>(
 const FILL_TIME_LIMIT: Duration = Duration::from_secs(30);
 const FILL_WINDOW: usize = 1_024;
 
-/// Fills a queue for a receive round, stopping at the time limit. Returns the number of items sent.
+/// Fills a queue with items for a benchmark round that receives them. Stops early if the time limit for filling is
+/// reached. Returns the number of items sent.
 pub async fn fill(client: &mut impl Sender) -> Result<usize> {
     let until = Instant::now() + FILL_TIME_LIMIT;
     let (mut flying, mut sent) = (FuturesOrdered::new(), 0);
@@ -77,7 +78,7 @@ pub async fn fill(client: &mut impl Sender) -> Result<usize> {
     Ok(sent)
 }
 
-/// One consumer's latency records in a receive benchmark, with the signal that ends the round.
+/// One consumer's recorded latencies in a receive benchmark, and the signal that stops all consumers.
 pub struct Share {
     pub tally: Tally,
     items: usize,
@@ -85,7 +86,7 @@ pub struct Share {
 }
 
 impl Share {
-    /// Records an acknowledged item. The last item ends the round for all consumers.
+    /// Records an acknowledged item. Once all items are acknowledged, ends the benchmark round for all consumers.
     pub fn done(&mut self, begun: Instant) {
         self.tally.done(begun, Instant::now());
         if self.tally.completed_by_all_sessions() >= self.items as u64 {

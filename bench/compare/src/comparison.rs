@@ -15,12 +15,13 @@ use crate::work::{System, WORKS, Work};
 
 /// Default number of rounds; `CONCLAVE_BENCH_ROUNDS` overrides it.
 pub const ROUNDS: usize = 5;
-/// Number of times that two builds take turns at each workload before their clusters are replaced.
+/// Number of times that each of the two compared builds runs each workload in one round. Every round starts new
+/// clusters.
 const PAIRS_PER_ROUND: usize = 7;
-/// Time limit for one system's run in a round; a system that exceeds it counts as hung.
+/// Time limit for one run of one benchmarked system; a system that exceeds it counts as hung.
 pub const TURN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Results of one system, one element per round.
+/// Results of one benchmarked system, one element for each round of the comparison.
 pub struct Turns<S, T> {
     pub system: S,
     pub turns: Vec<T>,
@@ -39,7 +40,8 @@ fn rounds(usual: usize) -> Result<usize> {
     }
 }
 
-/// Runs each system once per round. The number of rounds is `CONCLAVE_BENCH_ROUNDS`, or `usual` if that is unset.
+/// Runs all systems one after the other, and repeats that for several rounds. The number of rounds is
+/// `CONCLAVE_BENCH_ROUNDS`, or `usual` if that variable is unset.
 pub async fn run_systems_alternately<S: Copy, T>(
     usual: usize,
     order: &[S],
@@ -59,7 +61,8 @@ pub async fn run_systems_alternately<S: Copy, T>(
     Ok(all)
 }
 
-/// Measures Conclave and the other systems in `peers`. In each round, Conclave runs second, after the first of `peers`.
+/// Measures Conclave and the other systems in `peers`. Each round runs the first of `peers`, then Conclave, then the
+/// remaining `peers`.
 pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     let mut order = peers.to_vec();
     order.insert(1.min(order.len()), System::Ours);
@@ -68,9 +71,9 @@ pub async fn run(peers: &[System]) -> Result<Vec<Row>> {
     Ok(rows(&ours[0], &peers))
 }
 
-/// Measures this build and an earlier build. The machine's speed drifts by more than 5% between two rounds, which would
-/// hide a difference of that size. Both clusters therefore run at the same time, and each workload alternates between
-/// them in many short measurements.
+/// Measures this build and an earlier build. The machine's speed drifts by more than 5% between two rounds, so
+/// measuring each build in its own round would hide a difference of that size. A cluster of each build therefore runs
+/// at the same time, and each workload alternates between the two in many short measurements.
 pub async fn compare_with_earlier_build() -> Result<Vec<Row>> {
     let mut results = [System::Ours, System::Before].map(|system| Works { system, turns: Vec::new() });
     let rounds = rounds(ROUNDS)?;
@@ -163,7 +166,8 @@ fn p50_ms(round: &Round) -> f64 {
     round.latency_us.value_at_quantile(0.5) as f64 / 1e3
 }
 
-/// Builds the throughput and cost rows of one system for one workload, from the round with the median rate.
+/// Builds the result rows for the throughput and resource usage of one system under one workload. Uses the round with
+/// the median rate.
 fn figures(place: usize, work: Work, turns: &Works) -> Vec<Row> {
     let (title, config) = (work.title(), work.config());
     let rates: Vec<_> = turns.rounds(place).map(|round| format!("{:.0}", round.rate())).collect();

@@ -29,8 +29,8 @@ use conclave_bench::{RESULTS, report, stop};
 use crate::nats::Fsync;
 use crate::work::System;
 
-/// The load generator shares the cores with the servers, and glibc's allocator took a quarter of its time in the watch
-/// workload. The clients of all compared systems use this allocator.
+/// Uses mimalloc, because glibc's allocator took a quarter of the load generator's time in the watch workload. That CPU
+/// time was lost to the servers, which run on the same cores. The clients of all compared systems use mimalloc.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

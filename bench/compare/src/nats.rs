@@ -204,7 +204,7 @@ impl Sender for Publisher {
     }
 }
 
-/// Pulls and acknowledges messages until the round is over.
+/// Pulls and acknowledges messages until the current benchmark round is over.
 ///
 /// Each ack is sent as a NATS request, so the server's reply confirms the ack. The client library's `double_ack` is not
 /// used: it creates a new subscription for every reply, which is more work for both client and server.
@@ -226,7 +226,7 @@ async fn consume(client: Client, consumer: PullConsumer, mut share: Share) -> Re
     }
 }
 
-/// Acknowledges a delivery and returns the time at which the ack started.
+/// Acknowledges a delivery, and returns the time just before the ack was sent.
 pub async fn acknowledge(client: &Client, delivery: Option<Subject>) -> Result<Instant> {
     let begun = Instant::now();
     let delivery = delivery.context("a message that is no delivery")?;

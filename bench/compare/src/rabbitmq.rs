@@ -139,7 +139,8 @@ impl NodeEnvironment {
             ("HOME", self.home.display().to_string()),
             ("ERL_EPMD_PORT", self.mapper_port.clone()),
             ("ERL_EPMD_ADDRESS", "127.0.0.1".to_owned()),
-            // Keeps nodes from starting their own port mapper, which would outlive this program.
+            // Keeps the RabbitMQ nodes from starting their own Erlang port mapper (`epmd`), which would outlive this
+            // program.
             ("ERL_FLAGS", "-start_epmd false".to_owned()),
             // Ignore the machine's own RabbitMQ configuration.
             ("RABBITMQ_CONF_ENV_FILE", nothing.clone()),
@@ -272,7 +273,7 @@ impl Sender for Publisher {
     }
 }
 
-/// Consumes until the round is over, acknowledging each delivery separately.
+/// Consumes until the measurement is over, acknowledging each delivery separately.
 async fn consume(connection: Connection, channel: Channel, queue: ShortString, mut share: Share) -> Result<Share> {
     let options = BasicConsumeOptions::default();
     let mut deliveries: Consumer = channel.basic_consume(queue, "".into(), options, FieldTable::default()).await?;
@@ -294,7 +295,7 @@ async fn consume(connection: Connection, channel: Channel, queue: ShortString, m
     Ok(share)
 }
 
-/// Writes an ack and returns the time at which the ack started.
+/// Sends an ack, and returns the time just before it was sent.
 async fn acknowledge(delivery: Acker) -> Result<Instant> {
     let begun = Instant::now();
     ensure!(delivery.ack(BasicAckOptions::default()).await?, "an ack was not taken");

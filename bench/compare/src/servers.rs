@@ -1,4 +1,5 @@
-//! Starts the server processes of other systems and names them for the results.
+//! Starts the server processes of the systems that Conclave is compared with, and gives each process a name for the
+//! benchmark results.
 
 use std::net::TcpStream;
 use std::path::Path;

@@ -60,7 +60,8 @@ pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Runs etcd and Conclave alternately. The measurements of each system are in the order of the rounds.
+/// Measures etcd and Conclave alternately, once each per round. Returns the measurements grouped by system, in the
+/// order of the rounds.
 async fn measure_in_turns(works: &[Work]) -> Result<Vec<Measurement>> {
     #[derive(Clone, Copy)]
     enum Servers {

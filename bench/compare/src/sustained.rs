@@ -1,9 +1,9 @@
 //! Compares the throughput of Conclave and JetStream for several batch sizes. JetStream runs twice: with its default
 //! settings, and with an fsync on every write.
 //!
-//! Each of eight clients sends its next batch as soon as its previous batch is acknowledged. The client code, batch
-//! sizes and counters are those of `cargo xtask bench sustained`. Each batch size uses its own queues, which are
-//! deleted afterwards so that the disk does not fill.
+//! Each of eight clients sends its next batch as soon as its previous batch is acknowledged. The comparison reuses the
+//! client code, batch sizes and counters of `cargo xtask bench sustained`. Each batch size is measured on its own
+//! queues, which are deleted afterwards so that the disk does not fill.
 
 mod nats;
 mod ours;
@@ -55,7 +55,7 @@ pub trait Queues {
     async fn delete(self) -> Result<()>;
 }
 
-/// Results of one system with batches of one size.
+/// Results of sending to one of the compared systems with one batch size.
 #[derive(Clone)]
 pub struct Sent {
     phase: Phase,

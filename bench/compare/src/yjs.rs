@@ -4,7 +4,8 @@
 //! characters that they receive ([`update`]), without building a document. Conclave runs as three hosts and a gateway;
 //! each other server is one Node process.
 //!
-//! Start reading at [`work`], which defines the workloads and targets. [`sites`] and [`ours`] run the servers.
+//! Start reading at [`work`], which defines the workloads and targets. [`sites`] runs the other servers, and [`ours`]
+//! runs Conclave.
 
 mod broadcast;
 mod client;
@@ -30,10 +31,10 @@ use paper::Paper;
 use sites::{Kit, Peer, Site};
 use work::{GROUPS, System, WORKS, Work};
 
-/// Name of the document into which the recorded editing trace of a paper is replayed.
+/// Name of the document into which the benchmark replays the recorded edits of an author writing a paper.
 const PAPER: &str = "paper";
 
-/// Results of one system in one round.
+/// Results of running the workloads once on one of the compared servers.
 #[derive(Default)]
 pub struct Turn {
     rounds: Vec<(Work, Round)>,
@@ -54,8 +55,8 @@ struct Setting {
     asked: Vec<String>,
 }
 
-/// Measures Hocuspocus, Conclave and y-websocket alternately. Runs the workload groups named in `groups`, or all groups
-/// if `groups` is empty.
+/// Measures Hocuspocus, Conclave and y-websocket in turn, several times over. Runs the workload groups named in
+/// `groups`, or all groups if `groups` is empty.
 pub async fn run(groups: &[String]) -> Result<Vec<Row>> {
     for group in groups {
         ensure!(GROUPS.contains(&group.as_str()), "there is no `{group}`; there are {}", GROUPS.join(", "));

@@ -18,13 +18,14 @@ use crate::probe::Round;
 /// total, which stays below a shard's limit of 2,048.
 pub const CLIENTS: usize = 24;
 const ROOM: &str = "commit-cost";
-/// Unmeasured load before each round. Warm-up and round are short, because there are 24 rounds.
+/// Duration of the unmeasured load before each round. Both this warm-up and the measured round are short, because the
+/// benchmark runs 24 rounds.
 const WARM_UP: Duration = Duration::from_millis(400);
 const ROUND: Duration = Duration::from_millis(1_500);
 
-/// Order in which the workloads run, first with unary calls and then with session frames. The performance target
-/// compares single writes with commits of 8 writes. Neither runs directly after the commits of 64 writes, whose flushes
-/// and compactions may still be in progress.
+/// Order in which the workloads run, first with unary calls and then with session frames. Commits of 64 writes leave
+/// flushes and compactions running, which can slow the next workload. So the two workloads that the performance target
+/// compares, single writes and commits of 8 writes, do not come directly after them.
 const TURN: [Grouping; 4] = [
     Grouping::Commits { writes: 64 },
     Grouping::Commits { writes: 1 },
@@ -60,7 +61,8 @@ pub async fn measure(bench: &Bench) -> Result<Vec<Measurement>> {
     Ok(measurements)
 }
 
-/// Waits until the gateway and the room's leader have both learned of the feature level that allows commits.
+/// Waits until the cluster accepts `Commit` calls. The gateway and the room's leader must first learn that the cluster
+/// has reached the required feature level.
 async fn wait_until_commits_are_available(writer: &mut Writer) -> Result<()> {
     loop {
         match writer.write_once(Form::Calls, Grouping::Commits { writes: 3 }).await {

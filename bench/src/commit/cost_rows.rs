@@ -27,7 +27,8 @@ pub fn build(measurements: &[Measurement]) -> Vec<Row> {
     rows
 }
 
-/// Builds the rows with the throughput and the CPU time of one workload. The latencies are those of whole requests.
+/// Builds the report rows with the throughput and the CPU time of one workload. Latency is measured per request, even
+/// if a request has several writes.
 fn workload_rows(grouping: Grouping, round: &Round) -> Vec<Row> {
     let (writes, cpu_us) = (grouping.writes_per_request() as f64, server_cpu_us_per_request(round));
     let work = match grouping {

@@ -1,4 +1,4 @@
-//! Measures 50 commits a second that write into a document in which ten editors type.
+//! Measures commits that write into a document, at 50 commits a second, while ten editors type in the same document.
 
 use std::time::Duration;
 
@@ -13,13 +13,14 @@ use crate::report::{Row, Target};
 
 const ROOM: &str = "commit-typing";
 const DURATION: Duration = Duration::from_secs(20);
-/// Time that the run may take beyond its duration, to open the sessions and to let the copies converge.
+/// Time that the run may take in addition to `DURATION`, to open the sessions and to let the editors' copies of the
+/// document converge.
 const EXTRA_TIME: Duration = Duration::from_secs(90);
 const COMMITS_PER_SECOND: u32 = 50;
 /// Typing speed of each editor.
 const KEYSTROKES_PER_SECOND: u32 = 10;
-/// Minimum rate of commits that the run must achieve. The target is a little below `COMMITS_PER_SECOND`, because the
-/// measured time includes the wait for the last response.
+/// Minimum rate of commits that the run must achieve. It is a little below the sending rate `COMMITS_PER_SECOND`,
+/// because the measured time also includes the wait for the last response.
 const LOWEST_COMMITS_PER_SECOND: f64 = 49.0;
 
 pub async fn run(bench: &Bench) -> Result<Vec<Row>> {

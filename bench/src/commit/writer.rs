@@ -13,10 +13,10 @@ use tokio::time::{Instant, sleep};
 use crate::load::{Bodies, Tally};
 
 pub const PAYLOAD_BYTES: usize = 256;
-/// Number of keys that each client puts in rotation.
+/// Number of keys that each client writes, one after another in a cycle.
 const KEYS: usize = 100;
 
-/// The form in which a client sends its requests.
+/// Transport of a client's requests: unary gRPC calls, or frames in a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
     Calls,
@@ -73,11 +73,13 @@ impl Writer {
         Ok(Writer { client, session, room, number, written: 0, bodies: Bodies::incompressible(PAYLOAD_BYTES) })
     }
 
-    /// Sends one request at a time until the round is over. The tally counts requests, not writes.
+    /// Sends one request at a time until the benchmark round is over. A request may contain several writes, but counts
+    /// only once in `tally`.
     pub async fn write_until_round_ends(&mut self, form: Form, grouping: Grouping, mut tally: Tally) -> Result<Tally> {
         while Instant::now() < tally.span.until {
             let begun = Instant::now();
-            // The delay after a refusal counts as latency of the next request that succeeds.
+            // If the cluster is overloaded, wait and retry. The waiting time counts towards the latency of this
+            // request.
             while let Err(error) = self.write_once(form, grouping).await {
                 match (error.reason, error.retry_after) {
                     (Some(ErrorReason::Overloaded), Some(delay)) => sleep(delay).await,
@@ -89,7 +91,8 @@ impl Writer {
         Ok(tally)
     }
 
-    /// Sends one single write or one commit, and waits for the response.
+    /// Sends one request and waits for the response. Depending on `grouping`, the request is a single write or a
+    /// commit.
     pub async fn write_once(&mut self, form: Form, grouping: Grouping) -> Result<(), ClientError> {
         match grouping {
             Grouping::SingleWrites => match self.next_write() {

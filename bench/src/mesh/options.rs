@@ -9,16 +9,17 @@ use crate::bench::measurement_duration_from_env;
 
 const DEFAULT_LENGTH: Duration = Duration::from_secs(30);
 /// Maximum number of waiting agents per meshwork (team of agents). A meshwork has at most 200 agents, and the benchmark
-/// needs two of them as the sender and the offline agent.
+/// needs two of those for other purposes: one sends the messages, and one stays offline.
 const MAX_AGENTS: usize = 198;
-/// The most unconfirmed messages that an agent can have.
+/// Maximum number of messages in an agent's inbox whose receipt the agent has not confirmed.
 const MAX_UNCONFIRMED: usize = 1_000;
 
 pub struct Options {
     pub meshworks: usize,
     /// Number of waiting agents in each meshwork.
     pub agents: usize,
-    /// Duration of each of the two CPU time measurements: one without commits, and one with commits.
+    /// Duration of each of the two measurements of the gateway's CPU time. The rooms are idle during the first, and
+    /// receive commits during the second.
     pub length: Duration,
 }
 
@@ -47,7 +48,7 @@ impl Options {
         self.meshworks.saturating_mul(self.agents)
     }
 
-    /// Returns the number of messages that are sent to offline agents.
+    /// Returns the number of commits in the benchmark's load phase. Each commit sends one message to an offline agent.
     pub fn commits(&self) -> u32 {
         u32::try_from(self.length.as_secs()).unwrap_or(u32::MAX).saturating_mul(COMMITS_PER_SECOND)
     }

@@ -1,4 +1,4 @@
-//! Agents that call `meshcode_wait` again and again, each on a connection of its own.
+//! Runs simulated agents that call `meshcode_wait` in a loop, each on a connection of its own.
 
 use std::time::Duration;
 
@@ -27,10 +27,10 @@ pub struct Waiters {
 }
 
 impl Waiters {
-    /// Starts a `wait` call for each agent on the gateway at `address`. Returns once `owner` sees every agent as
-    /// waiting on the board of its meshwork.
+    /// Starts a `wait` call for each agent, through the gateway at `address`. Returns once `owner`, a client of the
+    /// teams' owner, sees the status "waiting" for every agent.
     pub async fn open(address: &str, key: &str, owner: &Window, options: &Options) -> Result<Waiters> {
-        // Only one agent is woken at a time.
+        // A capacity of 1 is enough, because the benchmark wakes only one agent at a time.
         let (woken, wakes) = mpsc::channel(1);
         let mut tasks = JoinSet::new();
         let openings = stream::iter(0..options.meshworks).map(|mesh| {
@@ -48,7 +48,7 @@ impl Waiters {
         opened.map(|()| waiters)
     }
 
-    /// Fails if a wait has failed or has been given a message.
+    /// Fails if any agent's `wait` call has failed or has returned a message.
     pub fn ensure_all_still_wait(&mut self) -> Result<()> {
         ensure!(self.wakes.is_empty(), "an agent was given a message that was not meant for it");
         self.tasks.try_join_next().map_or(Ok(()), |ended| Err(reason(ended)))

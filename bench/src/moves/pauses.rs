@@ -1,5 +1,5 @@
-//! Computes the pause of each replica move: the duration of the slowest call to the shard during the move. For
-//! comparison, computes the same figure for equally long intervals without moves.
+//! Computes how long each replica move paused its shard, measured as the duration of the slowest call to the shard
+//! during the move. For comparison, computes the same figure for equally long intervals without moves.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -15,7 +15,7 @@ use crate::load::LONGEST_US;
 use crate::report::{Row, Target};
 use crate::writers::Call;
 
-/// Number of moves that a meaningful p99 needs.
+/// Minimum number of replica moves for a meaningful 99th percentile of their pauses.
 const LEAST_MOVES: f64 = 100.0;
 const P99_MS: f64 = 200.0;
 

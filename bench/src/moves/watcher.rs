@@ -12,21 +12,21 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-/// Time after its end for which a move still counts as the cause of slow calls. In this time, the gateway receives the
-/// new shard map, and the old host erases its replica.
+/// Slow calls are still attributed to a replica move for this long after the move has ended. In this time, the gateway
+/// receives the new shard map, and the old host erases its replica.
 pub const AFTER_END: Duration = Duration::from_millis(250);
 
 /// One move of a shard's replica, with the times at which the benchmark saw it in the cluster table.
 #[derive(Debug, Clone)]
 pub struct SeenMove {
     pub shard: ShardId,
-    /// Revision of the table in which the move began. Distinguishes consecutive moves of one shard.
+    /// Revision of the cluster table in which the move began. Distinguishes consecutive moves of one shard.
     pub revision: TableRevision,
     pub began: Instant,
     pub ended: Option<Instant>,
 }
 
-/// Records moves until it is dropped.
+/// Records the replica moves that appear in the cluster table, until this value is dropped.
 pub struct MoveWatcher {
     client: TableClient,
     moves: Arc<Mutex<Vec<SeenMove>>>,

@@ -34,8 +34,8 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Failure {
         match error.reason {
             Some(ErrorReason::Overloaded) => Failure::Overloaded(error.retry_after.unwrap_or(USUAL_DELAY)),
-            // Every error from the cluster has a `reason`. An error without one means that the connection was lost, so
-            // the call may or may not have taken effect.
+            // Every error from the cluster has a `reason`. An error without a `reason` means that the connection was
+            // lost, so the call may or may not have taken effect.
             Some(ErrorReason::OutcomeUnknown) | None => Failure::OutcomeUnknown(error.to_string()),
             Some(reason) => Failure::Refused(format!("{reason:?}: {error}")),
         }
@@ -196,8 +196,8 @@ mod tests {
 
     use super::*;
 
-    /// Makes one call whose attempts return the results in `attempts`, and returns the call's statistics. Tokio's clock
-    /// is paused in these tests, so retry delays take no real time.
+    /// Simulates one call whose successive attempts return the results in `attempts`. Returns the call's statistics.
+    /// Tokio's clock is paused in these tests, so retry delays take no real time.
     async fn outcome(attempts: [Result<(), Failure>; 2], within: Duration) -> Calls {
         let calls = Mutex::new(Calls::default());
         let left = Cell::new(Some(attempts.into_iter()));

@@ -109,9 +109,9 @@ struct Counts {
     items: AtomicU64,
 }
 
-/// Totals of all consumers over a period.
+/// Ack results and item count of all consumers together, over one measured period.
 pub struct Consumed {
-    /// Results of all ack calls, plus failed receive calls.
+    /// Results of all ack calls. Receive calls that failed are counted here too.
     pub acks: Calls,
     /// Number of acknowledged items.
     pub items: u64,
@@ -127,9 +127,9 @@ impl Consumers {
 
 /// Receives and acknowledges items until the future is dropped.
 ///
-/// The consumer receives the next batch while it acks the previous one. Doing both in sequence would take two round
-/// trips per batch, whereas the sender needs only one. The consumer would fall behind, and the benchmark would report a
-/// send rate that cannot be sustained.
+/// The consumer receives the next batch while it acks the previous one. Receiving and acking in sequence would take two
+/// round trips per batch, whereas the sender needs only one. The consumer would then fall behind the sender, and the
+/// benchmark would report a send rate that cannot be sustained.
 async fn consume(client: Client, queue: String, counts: Arc<Counts>) {
     let (received, mut unacknowledged) = mpsc::channel(1);
     let receiving = async {

@@ -108,7 +108,7 @@ struct Shared {
     batch: Batch,
     /// Time after which no call is scheduled. Moved earlier if the phase is ended early.
     until: Mutex<Instant>,
-    /// Calls of the current interval.
+    /// Statistics of the calls in the current reporting interval.
     calls: Mutex<Calls>,
 }
 
@@ -122,8 +122,8 @@ impl Shared {
     }
 }
 
-/// Runs a phase, and returns its results together with the clients for reuse. Calls `watch` after each reporting
-/// interval; `watch` can end the phase by returning `Break`.
+/// Runs one phase of the benchmark. Returns the results, and hands back `clients` for the next phase. Calls `watch`
+/// after each reporting interval; `watch` can end the phase by returning `Break`.
 pub async fn run<S: BatchSender>(
     clients: Vec<S>,
     plan: Plan,
@@ -196,7 +196,7 @@ async fn send<S: BatchSender>(client: S, mut bodies: Bodies, mut starts: Starts,
     client
 }
 
-/// Times at which a client begins its calls.
+/// Determines when a client starts each of its calls.
 enum Starts {
     /// Closed loop: each call starts as soon as the previous call has ended, until the phase is over.
     Closed,

@@ -1,5 +1,5 @@
-//! Builds the result rows of a sustained workload, with their targets. The rows cover the phase at the maximum rate and
-//! the phase at 70% of that rate.
+//! Builds the result rows of a sustained workload, with their target values. The rows cover both phases of the
+//! workload: one at the maximum rate, and one at 70% of that rate.
 
 use super::work::{BACKLOG_BYTES, Work};
 use super::{Consumed, PhaseResult};
@@ -13,12 +13,12 @@ const P99_MS: f64 = 50.0;
 const LONGEST_MS: f64 = 250.0;
 /// Upper target for a host's memory use. A host is designed to run on a machine with this much memory.
 const MEMORY_MIB: f64 = 1_024.0;
-/// Upper target for the number of SST files on a host. The target is the sum of:
-/// - for each column family, twice the number of L0 files that triggers a compaction;
-/// - the files that 5 GiB of data need in the other levels.
+/// Target for the maximum number of SST files on a host. The target is the sum of:
+/// - the L0 files: for each column family, twice the number that triggers a compaction;
+/// - the files in the other levels: as many as 5 GiB of data need.
 const SST_FILES: f64 = 300.0;
 
-/// Results of both phases of a workload.
+/// Results of a workload's two phases: one at the maximum rate, and one at 70% of that rate.
 pub struct Measured {
     pub work: Work,
     pub highest: PhaseResult,
@@ -62,7 +62,8 @@ impl Measured {
         self.row(work, loaded.phase.rate(), "calls/s").latency(&loaded.phase.calls.latency_us).detail(detail)
     }
 
-    /// Builds the rows that have targets, all measured at 70% of the maximum rate.
+    /// Builds the report rows that are compared with a target. All of them come from the phase that runs at 70% of the
+    /// maximum rate.
     fn gates(&self) -> Vec<Row> {
         let loaded = &self.paced;
         let readings = &loaded.readings;

@@ -14,7 +14,8 @@ use crate::summary::thousands;
 
 const COLUMNS: usize = 2;
 const PANEL: (u32, u32) = (480, 300);
-/// A line with more points than this is drawn thin and without markers, which would overlap.
+/// Maximum number of points for which a line is drawn with markers. A longer line is drawn thin and without markers,
+/// because they would overlap.
 const MARKED_POINTS: usize = 60;
 /// Lower (`SHORTEST_MS`) and upper (`LONGEST_MS`) end of the latency axis. Latencies outside this range are clamped.
 const SHORTEST_MS: f64 = 0.1;

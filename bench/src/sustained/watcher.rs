@@ -43,7 +43,7 @@ impl Readings {
     }
 }
 
-/// Takes samples until it is dropped.
+/// Samples the hosts' memory, their SST file counts and the free disk space until this value is dropped.
 pub struct Watcher {
     readings: Arc<Mutex<Readings>>,
     _stop: mpsc::Sender<()>,

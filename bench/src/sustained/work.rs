@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 /// Number of rooms, each with one sending client.
 pub const ROOMS: usize = 8;
 
-/// Number and size of the items in one call.
+/// Number of items in one send call, and the size of each item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Batch {
     pub items: usize,
@@ -26,7 +26,8 @@ pub const BATCHES: [Batch; 6] = [
     Batch { items: 1, item_bytes: 64 * KIB },
     Batch { items: 8, item_bytes: 64 * KIB },
 ];
-/// Batch size of the backlog workload, and of the workload that runs for one hour when `--long` is given.
+/// Batch size of two workloads: the one that builds up a queue backlog, and the one that runs for one hour when
+/// `--long` is given.
 const TYPICAL: Batch = Batch { items: 64, item_bytes: KIB };
 
 /// A sustained workload.

@@ -16,7 +16,7 @@ pub fn body(number: usize) -> Bytes {
     format!("{number:0ITEM_BYTES$}").into()
 }
 
-/// Returns the numbers of all items in a queue, in delivery order.
+/// Returns the number that the writer put into the body of each item in a queue, in delivery order.
 pub async fn stored_numbers(client: &Client, queue: &str) -> Result<Vec<usize>> {
     let mut request = ListItemsRequest { parent: queue.to_owned(), page_size: PAGE_ITEMS, ..Default::default() };
     let mut numbers = Vec::new();

@@ -9,7 +9,7 @@ use tokio::net::TcpStream;
 /// fails the client's call.
 pub const METRIC: &str = "conclave_attempts_failed_total";
 
-/// Returns the value of [`METRIC`] since the gateway started.
+/// Reads the gateway's counter [`METRIC`], the number of failed attempts since the gateway started.
 pub async fn read(cluster: &Cluster) -> Result<u64> {
     let address = cluster.gateway_address();
     let mut stream = TcpStream::connect(address).await?;

@@ -7,14 +7,15 @@ use conclave_types::Timestamp;
 
 use crate::Identity;
 
-/// Maximum size of one generation of cache entries. The cache holds two generations, and drops the older one when the
-/// newer one reaches this size.
+/// Maximum size of each of the cache's two maps (generations). New entries go into the newer map. When it reaches this
+/// size, the cache drops the older map and starts an empty one.
 const GENERATION_BYTES: usize = 16 << 20;
-/// Estimated size of an entry, apart from the parts that grow with the credential.
+/// Estimated size of a cache entry in bytes, without the parts whose size depends on the credential's length.
 const ENTRY_BYTES: usize = 512;
 
-/// A bounded map from credentials to identities. When the newer of its two generations is full, the cache drops the
-/// older generation. An entry that is read moves to the newer one, so credentials in use stay.
+/// A bounded map from credentials to identities. The cache consists of two maps, `newer` and `older`. When `newer` is
+/// full, it replaces `older`, whose entries are dropped. Reading an entry moves it to `newer`, so credentials in use
+/// stay cached.
 #[derive(Default)]
 pub(crate) struct Cache {
     newer: HashMap<Box<str>, Entry>,
@@ -44,7 +45,8 @@ impl Cache {
             self.older = std::mem::take(&mut self.newer);
             self.newer_bytes = 0;
         }
-        // The claims repeat most of the credential's content.
+        // Count the credential's length twice: once for the key, and once for the cached claims, which repeat most of
+        // the credential's content.
         self.newer_bytes += ENTRY_BYTES + 2 * credential.len();
         self.newer.insert(credential.into(), entry);
     }

@@ -1,4 +1,4 @@
-//! Defines a verified caller, and decides whether the caller's credential is still valid.
+//! Defines the type for a caller whose credential was verified, and checks whether that credential is still valid.
 
 use std::sync::Arc;
 
@@ -39,14 +39,16 @@ pub enum Credential {
         settings: Arc<IdentityProvider>,
         id: TokenId,
     },
-    /// A room key or an invite. Only the room knows whether the key itself was revoked.
+    /// A room key or an invite. The revocation of such a key is recorded only in its room, and not in the cluster
+    /// table.
     RoomKey(RoomKeyId),
     /// A token from [`operator_token`](crate::operator_token). Its claims have no meaning, apart from the expiry.
     OperatorToken,
 }
 
 impl Identity {
-    /// Builds the identity of a room key or invite from the answer of the room's leader.
+    /// Builds the identity of a caller that presented a room key or invite. `grant` is the record of that key, as the
+    /// room's leader returned it.
     pub fn of_room_key(id: RoomKeyId, grant: &RoomKeyGrant) -> Result<Identity, ApiError> {
         if !grant.found {
             return Err(ApiError::token_revoked(if id.is_invite { "invite" } else { "room key" }));
@@ -82,8 +84,8 @@ impl Identity {
         self.check_revocation(table, now).map(drop)
     }
 
-    /// Checks that the cluster table does not revoke the credential. Returns the time at which the credential's key
-    /// will end, if that time is set.
+    /// Fails if the credential is revoked according to the cluster table. Otherwise returns the time at which the key
+    /// behind the credential stops being valid, if such a time is set.
     pub fn check_revocation(&self, table: &ClusterTable, now: Timestamp) -> Result<Option<Timestamp>, ApiError> {
         let access = table.access.of(&self.claims.project);
         let key_end = |kid: &str| match access.keys.get(kid) {
@@ -115,8 +117,8 @@ impl Identity {
         matches!(self.credential, Credential::OperatorToken | Credential::ApiKey { operator: true, .. })
     }
 
-    /// Refuses a method that an invite or an operator token is not meant for. A check of scopes would not be enough,
-    /// because some methods need no scope.
+    /// Restricts invites and operator tokens to the few methods that they are meant for. Other credentials always pass.
+    /// Checking the credential's scopes (permissions) would not be enough, because some methods need no scope.
     pub fn check_may_call(&self, method: &Method) -> Result<(), ApiError> {
         let allowed = match self.credential {
             Credential::OperatorToken => method.kind == Kind::Project,

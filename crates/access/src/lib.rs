@@ -1,8 +1,8 @@
 //! Turns every kind of credential into claims, and manages the credentials of projects.
 //!
 //! `conclave-auth` defines the credential formats, and the cluster table lists the credentials that each project
-//! accepts. This crate combines the two. The crate calls no host. It only plans changes to credentials, which the
-//! gateway then proposes. The gateway also looks up room keys.
+//! accepts. This crate combines the two, and never calls a host. The gateway makes those calls: it proposes the
+//! credential changes that this crate plans, and it looks up room keys.
 //!
 //! Start reading at [`Verifier`]. Then read [`Identity`], which describes a verified credential and checks that it is
 //! still valid, and [`manage`].

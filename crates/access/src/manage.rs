@@ -21,7 +21,7 @@ use crate::{Credential, Identity};
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
-/// Everything that a method needs besides its request.
+/// Everything that a method of `ProjectService` needs besides its request.
 pub struct Context<'a> {
     pub table: &'a ClusterTable,
     pub cluster_token: &'a ClusterToken,
@@ -30,16 +30,18 @@ pub struct Context<'a> {
     pub now: Timestamp,
 }
 
-/// The work that remains for one call: commit the command, if there is one, and then send the response.
+/// The steps that complete a validated API call: commit `command` to the metadata group, if there is one, and then send
+/// the response.
 pub struct Plan {
     pub command: Option<MetaCommand>,
     /// The encoded response. It may contain a key or token.
     pub response: Vec<u8>,
-    /// Replaces `response` if committing the command changed nothing.
+    /// The response to send instead of `response` if committing the command changed nothing.
     pub response_if_unchanged: Option<Vec<u8>>,
 }
 
-/// Plans a call of a method of `ProjectService`. `request` is the encoded request message.
+/// Checks a call of a `ProjectService` method, and returns the command to commit, if any, and the response to send.
+/// `request` is the encoded request message.
 pub fn plan(ctx: &Context<'_>, method: &Method, request: &[u8]) -> Result<Plan, ApiError> {
     let is_api_key = matches!(ctx.caller.credential, Credential::ApiKey { .. });
     match method.scope {
@@ -77,7 +79,8 @@ struct Asked<'a> {
 type Handler<R> = fn(&Context<'_>, R) -> Result<Plan, ApiError>;
 
 impl Asked<'_> {
-    /// Passes the call to `handler` if the handler is for the called method.
+    /// Passes the call to `handler` if the handler's request type `R` belongs to the called method. Otherwise returns
+    /// `None`.
     fn to<R: Call + Default>(&self, handler: Handler<R>) -> Option<Result<Plan, ApiError>> {
         let malformed = |_| ApiError::new(ErrorReason::Malformed, format!("not a {}Request", self.method.name));
         (R::METHOD.path == self.method.path).then(|| handler(self.ctx, R::decode(self.request).map_err(malformed)?))
@@ -104,8 +107,8 @@ impl Context<'_> {
         self.manageable(parse_project_name("parent", parent)?)
     }
 
-    /// Splits the field `name` into project and id, if the caller may manage the project. The name has the form
-    /// `projects/{project}/{collection}/{id}`.
+    /// Parses a resource name of the form `projects/{project}/{collection}/{id}`, and returns the project and the id.
+    /// Fails if the caller may not manage the project.
     fn child(&self, name: &str, collection: &str) -> Result<(ProjectId, String), ApiError> {
         let rule =
             "must be projects/{project}/{collection}/{id}, with an id of 1 to 63 characters of a-z, 0-9 and hyphen";
@@ -124,9 +127,9 @@ impl Context<'_> {
         Ok(project)
     }
 
-    /// Returns the command for a change, and the cluster table as it will be after the command. The command is first
-    /// applied to a local copy of the table, because that gives typed errors. The metadata group would return only an
-    /// error message.
+    /// Returns the metadata command for a change, and the cluster table as it will be after the command. Applies the
+    /// command to a local copy of the table, so that an invalid change fails here with a typed error. If the metadata
+    /// group refused the command, it would return only an error text.
     fn change(&self, project: &ProjectId, change: Change) -> Result<(Option<MetaCommand>, ClusterTable), ApiError> {
         let command =
             MetaCommand::ChangeAccess(ChangeAccess { project: project.clone(), now: self.now, change }.into());
@@ -171,7 +174,8 @@ fn parse_name_field<T: std::str::FromStr<Err = NameError>>(field: &'static str, 
     text.parse().map_err(|error| ApiError::name_invalid(&NameError { field, ..error }))
 }
 
-/// Returns the milliseconds of an optional duration field, which must be between `min_ms` and `max_days`.
+/// Converts an optional duration field to milliseconds. Fails unless the duration is between `min_ms` milliseconds and
+/// `max_days` days.
 fn parse_bounded_duration_ms(
     field: &str,
     duration: Option<prost_types::Duration>,

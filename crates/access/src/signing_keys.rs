@@ -1,4 +1,5 @@
-//! Finds the key that signs a token: a built-in key, an API key, or a key of the operator.
+//! Finds the key with which a token is signed: a project's built-in key, an API key, or a key that the cluster derives
+//! for operators.
 
 use std::time::Duration;
 
@@ -8,14 +9,15 @@ use conclave_proto::status::ApiError;
 use conclave_proto::v1::{ApiKeyFormat, ErrorReason};
 use conclave_types::{ProjectId, Timestamp};
 
-/// Id of the key that signs operator tokens. The ids of stored keys have no dot, so none can equal this id.
+/// Id of the key that signs operator tokens. The id of a stored key never contains a dot, so it cannot collide with
+/// this id.
 pub(crate) const OPERATOR_TOKEN_KID: &str = "cluster.operator";
 /// Prefix of the id of the key with which operators sign a project's participant tokens. The full key id is this prefix
 /// followed by the project's id.
 const OPERATORS_KID_PREFIX: &str = "operator.";
 const OPERATOR_TOKEN_LIFETIME: Duration = Duration::from_secs(5 * 60);
 
-/// The signing keys of a cluster, including keys that have ended.
+/// The signing keys of a cluster, including keys that are no longer valid.
 pub(crate) struct SigningKeys<'a> {
     pub table: &'a ClusterTable,
     pub root: &'a RootKey,

@@ -78,7 +78,8 @@ impl Scene {
         Ok(R::Response::decode(&plan.response[..]).unwrap())
     }
 
-    /// Creates a key in the project `demo`. Returns the key's resource name and the key.
+    /// Creates an API key in the project `demo`. Returns its resource name, and the secret text that a caller
+    /// authenticates with.
     async fn key(&mut self, request: v1::CreateApiKeyRequest) -> (String, String) {
         let request = v1::CreateApiKeyRequest { parent: DEMO.into(), ..request };
         let created = self.call(&self.operator(), request).await.unwrap();

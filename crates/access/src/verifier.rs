@@ -23,8 +23,9 @@ use crate::{Credential, Identity};
 pub(crate) const MAX_CREDENTIAL_BYTES: usize = 16 << 10;
 /// Time after which the token of an identity provider is verified again, because the provider may withdraw its key.
 const PROVIDER_TOKEN_CACHED_MS: u64 = 60_000;
-/// Maximum number of calls that wait for the public keys of identity providers. Anyone can make a call wait, with a
-/// forged token that names an unknown key. Such calls must not use up the gateway's limit on concurrent calls.
+/// Maximum number of calls that may wait at once while the public keys of identity providers are fetched. An attacker
+/// can cause such a wait with a forged token that names an unknown key. Without this limit, the attacker's calls could
+/// use up the gateway's limit on concurrent calls.
 const MAX_WAITING_CALLS: usize = 256;
 
 /// Verifies the credentials of one cluster, and caches the results.
@@ -114,8 +115,8 @@ impl Verifier {
     }
 }
 
-/// Finds the identity provider that a token claims to come from. If the token has several audiences, uses the first
-/// audience that matches a provider.
+/// Finds the identity provider that an unverified token names by its issuer and audience (the JWT claims `iss` and
+/// `aud`). If the token has several audiences, uses the first that matches a provider.
 pub(crate) fn find_provider_named_in_token<'a>(
     token: &str,
     table: &'a ClusterTable,

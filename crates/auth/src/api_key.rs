@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 /// Start of an API key in Conclave's format.
 pub const PREFIX: &str = "ck_";
-/// Start of an API key in MeshAgent's format.
+/// Prefix of an API key in the format of MeshAgent, another product whose keys and tokens Conclave supports.
 const MESHAGENT_PREFIX: &str = "ma-";
 
 /// The parts of an API key, parsed from its text but not yet verified.
@@ -19,7 +19,7 @@ pub struct ApiKeyParts<'a> {
     pub project: Option<Uuid>,
 }
 
-/// Writes a key as `ck_{key id}_{secret}`.
+/// Formats an API key as `ck_{key id}_{secret}`.
 pub fn write(kid: Uuid, secret: &str) -> String {
     format!("{PREFIX}{kid}_{secret}")
 }

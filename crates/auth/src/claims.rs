@@ -62,14 +62,15 @@ pub struct Rights {
     pub secrets: PathRights,
     /// Allows creating, listing and revoking room keys. The holder can create a key with any permission in the room.
     pub keys: bool,
-    /// Lets the credential sign in as an account at the gateway's MCP endpoint. Grants nothing over gRPC.
+    /// Lets the credential sign in at the gateway's MCP endpoint as an account, which can own teams of AI agents.
+    /// Grants nothing over gRPC.
     pub mesh: bool,
 }
 
 /// Permissions for calls between participants. The default grants none.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CallRights {
-    /// The toolkits whose tools the participant may call, by name.
+    /// Names of the toolkits (sets of tools that other participants offer) that this participant may call.
     pub call: PathRights,
     /// Allows offering tools to other participants.
     pub serve: bool,

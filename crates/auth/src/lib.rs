@@ -3,8 +3,8 @@
 //! Every check takes the time as an argument and reads no clock. This crate must not depend on key storage (it uses
 //! [`KeyLookup`]), request types or any transport.
 //!
-//! Start with [`claims`] (the result of authentication), then [`token`] (from participant to gateway), [`signed_claims`]
-//! (from gateway to host) and [`resume`].
+//! Start reading at [`claims`], the result of authentication. Then read [`token`] (the credential that a participant
+//! sends to a gateway), [`signed_claims`] (the credential that a gateway sends to a host) and [`resume`].
 
 pub mod api_key;
 pub mod claims;

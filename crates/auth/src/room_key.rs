@@ -40,7 +40,7 @@ pub struct RoomKeyId {
 pub enum KeyLength {
     /// 48 hexadecimal digits, which include a signature of 80 bits.
     Short,
-    /// 64 digits, with a signature of 144 bits.
+    /// 64 hexadecimal digits, which include a signature of 144 bits.
     Long,
 }
 
@@ -128,7 +128,8 @@ mod tests {
         assert_eq!(RoomKeyId::verify(&RootKey([2; 32]), &key), None);
     }
 
-    /// Users hold these keys, so the format must never change. Python's `hmac` computed the expected value.
+    /// Users hold these keys, so the format must never change. The expected value was computed independently, with
+    /// Python's `hmac` module.
     #[test]
     fn text_form_of_a_room_key_never_changes() {
         assert_eq!(ID.write(&ROOT, "as_", KeyLength::Short), "as_00030000000000000004000000053d82801cb9b7dd7b41f1");

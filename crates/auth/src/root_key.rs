@@ -1,8 +1,9 @@
 //! Derives the secrets behind API keys, room keys and operator tokens. Also encrypts the secret values that clients
 //! store in rooms.
 //!
-//! Everything here follows from one root key. Nodes compute the root key from the cluster token, which is in their
-//! configuration and not in their data folders. A copy of a host's disk therefore reveals none of these secrets.
+//! All these secrets, and the encryption keys, are derived from one root key. Computing the root key requires the
+//! cluster token, which is in a node's configuration and not in its data folder. A copy of a host's disk therefore
+//! reveals none of the secrets.
 
 use std::fmt;
 
@@ -114,7 +115,8 @@ mod tests {
         }
     }
 
-    /// Users hold these secrets, so the derivation must never change. Python's `hmac` computed the expected value.
+    /// Users keep the signing secrets that were derived for them, so the derivation must never change. The expected
+    /// value was computed with Python's `hmac` module.
     #[test]
     fn signing_secret_has_a_fixed_derivation_and_only_the_whole_secret_verifies() {
         let secret = ROOT.signing_secret("a");

@@ -1,9 +1,10 @@
-//! Converts between `Rights` and the JSON of a token's `api` grant. The JSON format comes from MeshAgent, another
-//! product with rooms. Conclave adds the sections `rooms` and `state`, the right `messaging.read`, and
-//! the sections in [`later_sections`].
+//! Converts between `Rights` and the JSON object `api` in a token, which lists the token's permissions in one section
+//! per feature. The JSON format comes from MeshAgent, another product with rooms. Conclave adds the sections `rooms`
+//! and `state`, the right `messaging.read`, and the sections that the module [`later_sections`] handles.
 //!
-//! If a section is absent, the token has no access to that feature. Within a section, an absent or null list of names
-//! or paths grants all names or paths. Sections for features that this version does not have are ignored.
+//! If a section is absent, the token has no access to that feature. Within a section, a list of names or paths
+//! restricts the access. If that list is absent or null, all names or paths are allowed. Sections for features that
+//! this version of Conclave does not have are ignored.
 
 mod later_sections;
 
@@ -81,7 +82,8 @@ struct KeyValueRightsJson {
     paths: Option<Vec<KeyGrant>>,
 }
 
-/// Has the form of [`PathGrant`], but refuses unknown fields: a misspelled `read_only` would otherwise allow writes.
+/// Has the same fields as [`PathGrant`], but refuses unknown fields. Otherwise a misspelled `read_only` would be
+/// ignored, and the grant would allow writes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KeyGrant {
@@ -90,7 +92,8 @@ struct KeyGrant {
     read_only: bool,
 }
 
-/// Accepts only a JSON object. Serde also reads a struct from an array, and `[]` would then grant all keys.
+/// Deserializes the `state` section of a scope, and accepts only a JSON object. By default Serde also reads a struct
+/// from an array. It would read `[]` as a section without path restrictions, which grants all keys.
 fn state_section_from_object<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<KeyValueRightsJson>, D::Error> {

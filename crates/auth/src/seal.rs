@@ -1,7 +1,7 @@
 //! Signs bytes with the cluster secret. The bytes are not encrypted, but only cluster nodes can sign them.
 //!
-//! The signature is an HMAC-SHA256 tag over a label and the bytes. The label names the kind of data, so that, for
-//! example, a resume token is never accepted as signed claims.
+//! The signature is an HMAC-SHA256 tag over a label and the bytes. The label names the kind of data, so that a
+//! signature for one kind is not valid for another. For example, a resume token cannot be passed off as signed claims.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;

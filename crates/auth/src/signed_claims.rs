@@ -69,7 +69,7 @@ pub fn verify_claims(secret: &[u8; 32], signed: &[u8], now: Timestamp) -> Result
 }
 
 fn to_wire(claims: &Claims, now: Timestamp) -> wire::Claims {
-    // Only gateways check the scope `mesh`, so hosts do not receive it.
+    // The signed claims for hosts omit the scope `mesh`, because only gateways check it.
     let Rights { admin, rooms, queues, messaging, sync, state, files, calls, secrets, keys, mesh: _ } = &claims.rights;
     wire::Claims {
         project: claims.project.to_string(),
@@ -243,7 +243,8 @@ mod tests {
         }
     }
 
-    /// A gateway of version 0.1.0 does not send the field `state`.
+    /// A gateway of version 0.1.0 signs claims without the field `state`, which holds the permissions for key-value
+    /// state.
     #[test]
     fn claims_without_the_state_field_grant_no_state() {
         let mut message = to_wire(&claims(), NOW);

@@ -1,9 +1,10 @@
 //! Creates and verifies participant tokens: JWTs signed with HS256 by a project key.
 //!
-//! The claims follow MeshAgent's format: `name` (participant), `sub` (project), `kid` (key), `grants`, `version`.
-//! Conclave also requires `exp`, except for [`KeyKind::MeshAgent`]. The grants are:
+//! The claims follow the token format of the MeshAgent product: `name` (participant), `sub` (project), `kid` (key),
+//! `grants`, `version`. Conclave also requires `exp`, unless the signing key is of the kind [`KeyKind::MeshAgent`]. The
+//! grants are:
 //! - `room`: limits the token to one room. Without it, the token covers every room of the project.
-//! - `role`: sets the participant's role. The default is user.
+//! - `role`: sets the participant's role. The default is `user`.
 //! - `api`: lists the permissions. Without it, the token has no permissions.
 
 use std::fmt;
@@ -43,16 +44,17 @@ impl fmt::Debug for TokenKey {
     }
 }
 
-/// The origin of a signing key, which decides some rules for the key's tokens.
+/// The origin of a signing key. Tokens are validated by slightly different rules for each origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeyKind {
-    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0: if a section of the `api`
-    /// grant is an empty list, the token has all permissions of that section.
+    /// The key that a cluster is created with. Its tokens follow the rules of version 0.1.0. Under those rules, an
+    /// empty list in a section of the token's `api` claim grants all permissions of that section.
     BuiltIn,
     /// An API key. Its tokens may name the project by its UUID. No section of a token's `api` grant may be a JSON
     /// array.
     ApiKey,
-    /// An API key for MeshAgent's libraries. Its tokens follow the rules of other API keys, but may omit `exp`.
+    /// An API key for the libraries of the product MeshAgent. Tokens signed with it follow the same rules as for
+    /// `ApiKey`, but may omit `exp`.
     MeshAgent,
 }
 
@@ -147,7 +149,7 @@ impl From<TokenError> for ApiError {
     }
 }
 
-/// Makes a token. `now` is the wall clock.
+/// Creates a signed token. `now` is the current wall-clock time.
 pub fn mint(key: &TokenKey, spec: &TokenSpec, now: Timestamp) -> String {
     let mut grants = Vec::new();
     if let AccessibleRooms::One(room) = &spec.rooms {
@@ -240,8 +242,9 @@ struct TokenClaims {
     /// with any `version`.
     #[serde(skip_deserializing)]
     version: String,
-    /// The time of creation in milliseconds. Without this claim, a token that replaces a revoked token within the same
-    /// second would equal the revoked token. Ignored when a token is parsed.
+    /// The time of creation in milliseconds, which tells apart tokens that are created in the same second. Without it,
+    /// the replacement for a just-revoked token could be identical to that token, and so be revoked too. Ignored when a
+    /// token is parsed.
     #[serde(skip_deserializing)]
     jti: String,
     #[serde(default)]
@@ -306,7 +309,8 @@ impl TokenClaims {
         })
     }
 
-    /// Returns the grant with this name, if any. A token with two grants of the same name is invalid.
+    /// Returns the token's grant (an entry of its list of permissions) that has this name, if any. A token with two
+    /// grants of the same name is invalid.
     fn only(&self, name: &str) -> Result<Option<&Grant>, TokenError> {
         let mut named = self.grants.iter().filter(|grant| grant.name == name);
         match (named.next(), named.next()) {

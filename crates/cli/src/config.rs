@@ -76,8 +76,8 @@ pub struct ClusterConfig {
     /// First project of a new cluster.
     pub project: ProjectId,
     pub timings: RaftTimings,
-    /// Time that a document must be edited before a version of it is saved automatically. `None` disables automatic
-    /// versions.
+    /// Interval at which versions of a document are saved automatically while it is being edited. `None` disables
+    /// automatic versions.
     pub version_interval: Option<Duration>,
     /// Time without an answer from a host after which its replicas are rebuilt on other hosts. `None` means never.
     pub replace_after: Option<Duration>,
@@ -119,13 +119,13 @@ impl LogBounds {
     pub const DEFAULT: LogBounds = LogBounds { compact_after_entries: 50_000, keep_entries: 10_000 };
 }
 
-/// Two lists of hosts through which a host finds its cluster. Neither list is needed once the host's data folder
-/// belongs to a cluster.
+/// Addresses of the hosts that a starting host contacts to find its cluster. Neither list is needed once the host's
+/// data folder belongs to a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Bootstrap {
-    /// Hosts that create the cluster. A host that is not among them joins their cluster.
+    /// Hosts that create the cluster. A host that is not in this list joins the cluster that the listed hosts create.
     pub initial_hosts: Vec<Address>,
-    /// Hosts of an existing cluster.
+    /// Hosts of an existing cluster that this host should join.
     pub join: Vec<Address>,
 }
 

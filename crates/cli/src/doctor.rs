@@ -83,8 +83,8 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
     let folder = folder::look(config, cluster.as_ref());
     findings.push(folder.finding);
     findings.extend(check_data_disk(&config.data).await);
-    // Check that the address is free only if the data folder is new. Otherwise the host may already be running, and
-    // would itself answer at the address.
+    // Check that the address is free, but only for a new data folder. With a used folder, this host may already be
+    // running, and the check would find the host itself at the address.
     if !folder.is_used
         && let Some(advertise) = &config.advertise
         && let Err(error) = arrival::check_address_is_free(&client, &advertise.to_string()).await
@@ -96,8 +96,8 @@ async fn host(config: &HostConfig) -> Vec<Finding> {
         others.clone_from(hosts);
         others.retain(|host| Some(host) != hosts.get(*position));
     }
-    // A host that joins a cluster must reach one of the configured hosts only on its first start. On later starts, it
-    // remembers the other hosts.
+    // A joining host depends on the configured hosts only at its first start, when it must reach at least one of them.
+    // At later starts, it remembers the addresses of the other hosts.
     let must_join = !folder.is_used && folder.origin == Some(Origin::Joined);
     let need = if must_join { Need::AtLeastOneHost } else { Need::NoHosts };
     findings.extend(peers(&network, &others, token, need).await);
@@ -117,8 +117,8 @@ async fn gateway(config: &GatewayConfig) -> Vec<Finding> {
     findings
 }
 
-/// Returns the findings for a configuration that failed to load: the error itself, and the results of the CPU and
-/// open-file checks.
+/// Returns the findings to report when the configuration fails to load. They are the load error, and the results of the
+/// two checks that need no configuration: CPU and open-file limit.
 fn misconfigured(error: &ConfigError) -> Vec<Finding> {
     let remedy = "correct it; deploy/conclave.toml lists every option";
     vec![

@@ -3,7 +3,8 @@
 //! The thread alternates between writing batches and syncing them to disk. A separate thread for syncing would not
 //! help:
 //!
-//! - A batch that is written during one sync would still have to wait for the next sync.
+//! - Such a thread would let batches be written during a sync, but those batches would still have to wait for the next
+//!   sync.
 //! - On a lightly loaded host, every write would also wait for the sync thread to wake up.
 
 use std::process;
@@ -33,7 +34,7 @@ impl LogThread {
         LogThread { thread: None, instruments }
     }
 
-    /// Starts the thread, which runs the writer and the syncer until the node closes the write queue.
+    /// Starts the thread that writes and syncs the Raft logs. The thread runs until the node closes the write queue.
     pub fn drive(&mut self, writer: LogWriter, syncer: LogSyncer) {
         let instruments = self.instruments.clone();
         self.thread = Some(spawn(move || block_on(run(writer, syncer, &instruments))));

@@ -40,7 +40,8 @@ fn main() -> ExitCode {
 
 /// Runs `conclave mesh …`, which builds a runtime of its own and reports its own errors.
 fn run_mesh(arguments: MeshArgs) -> ExitCode {
-    // Editors are configured to start this path. If the path is unknown, they must find the program through `PATH`.
+    // `conclave mesh` writes this path into editors' configurations, so that they can start the program. If the path is
+    // unknown, use the bare name, which editors look up in `PATH`.
     let path = std::env::current_exe().unwrap_or_else(|_| "conclave".into());
     conclave_mesh_cli::run(arguments, Program { path, first_arguments: vec!["mesh".into()] })
 }

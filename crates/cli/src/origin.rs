@@ -9,8 +9,8 @@ use conclave_cluster::{ClusterTable, DataFolder, FolderError, MetaClient, Origin
 
 use crate::config::{Bootstrap, HostConfig};
 
-/// Time for which a new host keeps asking other hosts for the cluster before it continues its startup. Does not apply
-/// to the hosts that create the cluster.
+/// Time for which a new host keeps asking other hosts for the cluster table before it continues its startup without
+/// one. Does not apply to the hosts that create the cluster.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Reason why a host cannot start with its configuration and its data folder.
@@ -30,21 +30,21 @@ pub enum OriginError {
     Folder(#[from] FolderError),
 }
 
-/// Asks the other hosts of the configuration for their cluster table. Returns `None` if none of them has a table.
+/// Asks the other configured hosts for their cluster table. Returns `None` if none of them has a table.
 pub async fn find_cluster(config: &HostConfig, client: &MetaClient) -> Option<ClusterTable> {
     let others = config.bootstrap.other_hosts(&config.own_address().to_string());
     arrival::find_cluster(client, &others).await
 }
 
-/// Like [`find_cluster`], but a host that is no founder keeps asking for [`JOIN_PATIENCE`]. A founder asks only once,
-/// because no cluster exists when founders first start.
+/// Like [`find_cluster`], but a joining host keeps asking the other hosts for up to [`JOIN_PATIENCE`]. One of the
+/// cluster's initial hosts asks only once, because no cluster exists yet when those hosts first start.
 pub async fn wait_for_cluster(config: &HostConfig, client: &MetaClient) -> Option<ClusterTable> {
     let own = config.own_address().to_string();
     let is_founder = config.bootstrap.initial_hosts.iter().any(|host| host.to_string() == own);
     let was_founder =
         matches!(open_data_folder_if_used(config), Ok(Some(folder)) if *folder.origin() != Origin::Joined);
-    // Without an `advertise` setting, a host uses its listen address. If that address is a name, it may resolve to one
-    // of the initial hosts, which makes this host a founder.
+    // Without an `advertise` setting, a host is known by its listen address. If that address is a DNS name, it may
+    // resolve to the address of one of the initial hosts. This host would then be a founder of the cluster.
     let may_be_founder = !config.bootstrap.initial_hosts.is_empty()
         && config.advertise.is_none()
         && own.parse::<std::net::SocketAddr>().is_err();
@@ -63,9 +63,9 @@ pub fn open_data_folder_if_used(config: &HostConfig) -> Result<Option<DataFolder
     }
 }
 
-/// Decides whether the host at the address `own` opens its data folder as a founder of its cluster or as a host that
-/// joined. `used` is the result of [`open_data_folder_if_used`]. [`DataFolder::open`] refuses the returned origin if the folder
-/// records a different one.
+/// Decides whether the host at the address `own` founded its cluster or joined it later. `used` is the result of
+/// [`open_data_folder_if_used`]. The data folder records this origin too, and [`DataFolder::open`] fails if the
+/// recorded origin differs from the returned one.
 pub fn choose(
     config: &HostConfig,
     own: &str,
@@ -76,8 +76,8 @@ pub fn choose(
     let initial_hosts: Vec<String> = initial_hosts.iter().map(ToString::to_string).collect();
     let recorded = used.map(DataFolder::origin);
     if initial_hosts.iter().any(|host| host == own) {
-        // Being listed in `initial_hosts` does not always make this host a founder. The host may have joined later
-        // under a founder's address, and may now be started with that founder's configuration.
+        // A host that is listed in `initial_hosts` did not necessarily help to create the cluster. It may have joined
+        // later at the address of an initial host, and may now run with that host's configuration.
         let has_joined = used.is_some_and(|folder| *folder.origin() == Origin::Joined && folder.cluster().is_some());
         return Ok(if has_joined { Origin::Joined } else { Origin::founder(initial_hosts, own)? });
     }

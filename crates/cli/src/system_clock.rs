@@ -25,8 +25,8 @@ impl Clock for SystemClock {
     }
 }
 
-/// Returns the current Unix time in seconds. A store that replaces a lost store derives its store number from this
-/// time.
+/// Returns the current Unix time in seconds. When a host creates a new database (store) in place of a lost one, it
+/// derives the new store's number from this time.
 pub fn unix_time_in_seconds() -> u32 {
     u32::try_from(SystemClock::new().wall().0 / 1_000).unwrap_or(u32::MAX)
 }

@@ -43,8 +43,8 @@ impl Client {
         Client::connect_over(&Network::System, address, token).await
     }
 
-    /// Like [`Client::connect`], but uses `network` instead of the operating system's network. The network of a
-    /// [`ClientTls`] uses TLS for every address.
+    /// Like [`Client::connect`], but uses `network` instead of the operating system's network. If `network` comes from
+    /// a [`ClientTls`], the client uses TLS whatever the address is.
     pub async fn connect_over(network: &Network, address: &str, token: &str) -> Result<Client, ClientError> {
         let authorization = Some(bearer(token)?);
         let (network, endpoint) = network_and_endpoint(network, address)?;
@@ -57,7 +57,8 @@ impl Client {
     /// Returns a client that connects on its first call and has no token; see [`Client::with_token`]. Must be called
     /// inside a tokio runtime.
     ///
-    /// The client sends no keepalive pings over [`Network::Other`], which is assumed to lead to the same process.
+    /// Over [`Network::Other`] the client sends no keepalive pings, because it assumes that the server runs in the same
+    /// process.
     pub fn connect_lazy_over(network: &Network, address: &str) -> Result<Client, ClientError> {
         let (network, endpoint) = network_and_endpoint(network, address)?;
         let endpoint = if matches!(network, Network::Other(_)) { endpoint } else { with_keepalive(endpoint) };

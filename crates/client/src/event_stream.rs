@@ -40,7 +40,8 @@ pub struct EventStream<R: StreamRequest> {
     request: R,
     state: State<R::Response>,
     cursor: u64,
-    /// Reconnection state; `None` if a lost connection ends the stream.
+    /// State of the attempts to reconnect. `None` if this stream does not reconnect, but ends when its connection is
+    /// lost.
     attempts: Option<Attempts>,
 }
 
@@ -67,16 +68,17 @@ impl<R: StreamRequest> EventStream<R> {
     pub async fn open(client: &Client, request: R) -> Result<Self, ClientError> {
         let state = match client.stream(request.clone()).await.map_err(ClientError::from) {
             Ok(stream) => State::Open { stream: Box::new(stream), heard: false },
-            // Store a transient error from the cluster instead of returning it: the caller may still call
-            // `reconnecting`, which makes the stream retry. A connection failure has no `reason`, so the next arm
-            // returns it.
+            // If the cluster reports a transient error, keep the error in the stream instead of failing here. The
+            // caller may still call `reconnecting`, and the stream then retries. A connection failure has no `reason`,
+            // and so fails in the next match arm.
             Err(error) if error.reason.is_some() && error.is_transient() => State::Refused(error),
             Err(error) => return Err(error),
         };
         Ok(EventStream { client: client.clone(), request, state, cursor: 0, attempts: None })
     }
 
-    /// Returns the next element, or `None` after the stream has ended or returned an error. Cancel-safe.
+    /// Returns the next batch of events or notice, such as a gap. Returns `None` after the stream has ended or returned
+    /// an error. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Update, ClientError>> {
         loop {
             let failed = match &mut self.state {
@@ -192,8 +194,9 @@ impl Resumable for OpenDocumentRequest {}
 /// After a reconnect, the server resends the deliveries that the consumer has not acknowledged or nacked yet. The
 /// consumer may therefore see a delivery twice, with the same attempt number.
 ///
-/// A broken connection between client and gateway is different: the cluster treats the break as a crash of the
-/// consumer. The consumer's open deliveries fail, and their items are delivered again with a new attempt number.
+/// That applies after a host or gateway has restarted. If instead a running gateway loses its connection to the client,
+/// the cluster assumes that the consumer crashed. The consumer's open deliveries then fail, and their items are
+/// delivered again with a new attempt number.
 impl Resumable for ConsumeItemsRequest {}
 /// After a reconnect, the stream starts again with the full list of participants.
 impl Resumable for WatchParticipantsRequest {}

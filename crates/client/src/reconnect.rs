@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 /// Initial and maximum backoff. The backoff doubles after each attempt and gets ±50% jitter.
 const WAIT: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
-/// Timeout of one reconnect attempt. A gateway looks for a leader for up to 10 s before it answers, so this timeout is
-/// longer.
+/// Timeout of one reconnect attempt. It must exceed 10 s, because a gateway may look for a leader for that long before
+/// it answers.
 const ATTEMPT: Duration = Duration::from_secs(12);
 
 /// Backoff state of the reconnect attempts since the last contact with the cluster.

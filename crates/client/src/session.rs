@@ -220,8 +220,8 @@ impl Session {
     /// Encodes and queues a frame.
     ///
     /// The callback `purpose` returns the kind of request, which tells the session how to handle the reply. The
-    /// callback receives the encoded frame, without a sequence number. An AttachParticipant request keeps these bytes,
-    /// to resend them after a reconnect.
+    /// callback receives the encoded frame, without a sequence number. For an AttachParticipant request, the session
+    /// keeps these bytes to resend them after a reconnect.
     fn put<T>(&self, class: FrameClass, frame: ClientFrame, purpose: impl FnOnce(&Bytes) -> Purpose) -> Reply<T> {
         let (reply, receiver) = oneshot::channel();
         let size = frame.encoded_len() + ENVELOPE_BYTES;

@@ -1,9 +1,9 @@
-//! The element type of subscriptions and event streams.
+//! Defines the items that subscriptions and event streams yield.
 
 use conclave_proto::events::EventBatch;
 use conclave_proto::v1::{Gap, Live};
 
-/// One element of a subscription or a stream of events.
+/// One response from a subscription or from a stream of events.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Update {
     /// Room revision to resume from. The stream has delivered all events up to this revision. 0 if the stream cannot

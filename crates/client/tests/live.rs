@@ -16,8 +16,8 @@ use tonic::{Code, Status};
 
 /// Timeout for any condition that a test waits for.
 const PATIENCE: Duration = Duration::from_secs(20);
-/// A short lease for the participant. The session renews the lease by pinging, so a short lease spares the tests a long
-/// wait for pings.
+/// Duration of the participant's lease. The session renews the lease by pinging, and pings more often for a shorter
+/// lease. The lease is short so that the tests need not wait long for a ping.
 const LEASE: Duration = Duration::from_millis(60);
 /// Capacity of a subscription's buffer.
 const BUFFERED: u64 = 64;
@@ -44,7 +44,7 @@ async fn subscribe(session: &Session, attachment: &mut Attachment, resource: &st
     subscription.expect("a subscription")
 }
 
-/// Adds a participant to the room, and makes the fake gateway reply with success.
+/// Sends an `AttachParticipant` request on the session, and makes the fake gateway answer it with success.
 async fn attach(session: &Session, attachment: &mut Attachment, role: &str) {
     let request = v1::AttachParticipantRequest { role: role.to_owned(), ..Default::default() };
     let reply = session.attach_participant(request);

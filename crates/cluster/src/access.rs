@@ -23,7 +23,8 @@ pub struct Access {
     projects: BTreeMap<ProjectId, Arc<ProjectAccess>>,
     /// The project of each key id. Computed from `projects`.
     key_owners: BTreeMap<String, ProjectId>,
-    /// The project and provider id for each issuer and audience. Computed from `projects`.
+    /// Maps an OIDC issuer and audience to the identity provider that has them, given as its project and its id.
+    /// Computed from `projects`.
     provider_owners: BTreeMap<(String, String), (ProjectId, String)>,
 }
 
@@ -33,7 +34,7 @@ impl Eq for Access {}
 /// The credentials of one project.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ProjectAccess {
-    /// API keys by their ids, including keys that have ended recently.
+    /// API keys by their ids, including keys that have recently stopped being valid.
     pub keys: BTreeMap<String, ApiKeyRecord>,
     pub revoked_participants: BTreeSet<String>,
     /// The expiry time of each revoked token, by token id.

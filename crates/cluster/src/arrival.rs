@@ -1,8 +1,8 @@
 //! Lets a host with a new data folder find out whether its cluster exists already.
 //!
 //! A host asks the other hosts before it binds its own listener. If the first hosts of a new cluster start together,
-//! their connections to each other are therefore refused at once. With bound listeners, each host would wait for the
-//! others' answers.
+//! their connections to each other are therefore refused at once, and no host waits. If the listeners were already
+//! bound, each host would wait for answers from hosts that are waiting themselves.
 
 use std::path::Path;
 use std::time::Duration;
@@ -17,15 +17,15 @@ use crate::identity::{DataFolder, FolderError};
 use crate::table::{ClusterTable, TableRevision};
 use crate::token::ClusterToken;
 
-/// Placeholder node id that this host sends in probes, because a host with a new data folder has no id that the cluster
-/// knows.
+/// Placeholder node id that this host sends when it probes other hosts. A host with a new data folder has no id that
+/// the cluster knows.
 const NO_NODE: NodeUuid = NodeUuid([0; 16]);
 /// Time limit for asking one host.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between warnings while a host with an empty data folder waits to replace the node that had its address.
 const WARN_INTERVAL: Duration = Duration::from_secs(5);
 
-/// True if the folder has no identity yet, or has not recorded a cluster id.
+/// True if the data folder does not record a node identity yet, or records no cluster id.
 pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
     match DataFolder::open_existing_node_folder(path, token) {
         Ok(folder) => folder.cluster().is_none(),
@@ -33,11 +33,11 @@ pub fn is_new(path: &Path, token: &ClusterToken) -> bool {
     }
 }
 
-/// True if the cluster table lists the node id that is stored in the data folder at `path`. A host records the cluster
-/// id only after it has been listed. After a crash, a folder may thus look new although it holds votes and acknowledged
-/// writes. Such a host must start with its existing data, and must not [wait to replace its own
-/// node](wait_until_node_is_replaceable). That wait could last forever, because the node's Raft groups may need this
-/// folder for a majority.
+/// True if the cluster table lists the node id that is stored in the data folder at `path`. A host writes the cluster
+/// id to its folder only after the table lists the host. After a crash in between, the folder has no cluster id and
+/// looks new, although it may hold votes and acknowledged writes. Such a host must start with its existing data, and
+/// must not [wait to replace its own node](wait_until_node_is_replaceable). That wait could last forever, because the
+/// node's Raft groups may need this folder for a majority.
 pub fn is_listed(path: &Path, token: &ClusterToken, table: &ClusterTable) -> bool {
     DataFolder::open_existing_node_folder(path, token).is_ok_and(|folder| table.node(folder.node()).is_some())
 }
@@ -73,18 +73,20 @@ pub async fn wait_for_cluster(client: &MetaClient, seeds: &[String], patience: D
 }
 
 async fn table_of(client: &MetaClient, address: &str) -> Option<ClusterTable> {
-    // Probe first: a host that has no cluster table yet would never answer `watch_table`.
+    // First ask whether the host knows its cluster. A host that has no cluster table yet would never answer
+    // `watch_table`.
     client.probe(address, NO_NODE).await.ok()?.cluster?;
     let mut tables = client.watch_table(address, TableRevision(0)).await.ok()?;
     ClusterTable::from_wire(tables.message().await.ok()??.table?).ok()
 }
 
-/// Waits until a host with an empty data folder can safely replace the node that the cluster table lists at the address
-/// `advertise`. Returns the newest table, which is `table` itself if it lists no node at that address.
+/// Waits until this host, whose data folder is empty, can safely replace the old node that the cluster table lists at
+/// the address `advertise`. Returns the newest cluster table. If `table` lists no node at that address, returns `table`
+/// at once.
 ///
-/// Taking a node's place retires its replicas for ever. But the node's old data folder may be intact and merely
-/// unmounted, and a Raft group that has lost its majority may need that folder to recover. The host therefore waits
-/// until each of the node's groups has a majority without the node.
+/// Once this host takes the node's place, the node's old replicas can never be used again. But the node's old data
+/// folder may be intact and merely unmounted, and a Raft group that has lost its majority may need that folder to
+/// recover. The host therefore waits until each of the node's groups has a majority without the node.
 pub async fn wait_until_node_is_replaceable(
     client: &MetaClient,
     mut table: ClusterTable,
@@ -97,9 +99,9 @@ pub async fn wait_until_node_is_replaceable(
             return table;
         };
         let reports = ask_hosts(client, &table).await;
-        // Fetch the newest cluster table from all hosts, and only after their reports. This host must pick a store
-        // number above the one that the table lists for the node. With an outdated table, it could pick a number that
-        // is already in use.
+        // Fetch the newest cluster table from all hosts, and only after `ask_hosts` has returned. To replace the node,
+        // this host must give its new store a higher number than the table lists for that node. With an outdated table,
+        // it could pick a number that is already in use.
         let hosts: Vec<String> = table.present_nodes().map(|node| node.address.clone()).collect();
         let newest = find_cluster(client, &hosts).await;
         if let Some(newest) =
@@ -107,8 +109,8 @@ pub async fn wait_until_node_is_replaceable(
         {
             table = newest;
         }
-        // Stop waiting if the old node itself answers. That node still listens on this host's address, so this host
-        // will fail to bind the address and cannot replace the node.
+        // Stop waiting if the node that this host would replace still answers. That node is then still listening on
+        // this host's address. This host will fail to bind the address, and so cannot replace a running node.
         let Some(group) =
             group_lacking_majority_without_node(&table, &reports, node).filter(|_| !reports.contains_key(&node))
         else {

@@ -1,9 +1,10 @@
-//! The controller: moves replicas and leaders between hosts, so that every host carries its share.
+//! The controller, which moves replicas and leaders between hosts to balance them across the cluster.
 //!
-//! The controller runs on the leader of the metadata group. In each round it asks all hosts for their status, decides,
-//! and commits its decisions as one command. It only changes the cluster table; each group's own leader then changes the
-//! Raft membership (see [`crate::membership`]). All progress is in the table and in the groups, so after a crash the next
-//! leader continues from the same point. Only the controller's timers start again.
+//! The controller runs on the leader of the metadata group. It repeats three steps: ask all hosts for their status,
+//! decide what to move, and commit the decisions as one command. The controller only changes the cluster table; each
+//! group's own leader then changes the Raft membership (see [`crate::membership`]). The table and the groups record all
+//! progress, so after a crash the next metadata leader continues from the same point. Only the controller's timers
+//! start again from zero.
 
 mod avoided;
 mod decide;
@@ -65,7 +66,8 @@ impl Default for BalanceOptions {
 /// The status of each host that answered.
 pub type Reports = BTreeMap<NodeUuid, GetHostStatusResponse>;
 
-/// Asks all hosts for their status. Ignores an answer from another node that has taken over a host's address.
+/// Asks all hosts for their status. Ignores an answer whose node id is not the id that the cluster table lists for that
+/// address.
 pub async fn ask_hosts(client: &MetaClient, table: &ClusterTable) -> Reports {
     let asked = table.present_nodes().map(async |node| {
         let status = client.host_status(&node.address).await.ok()?;
@@ -96,7 +98,8 @@ pub(crate) struct Controller {
     client: MetaClient,
 }
 
-/// What the controller remembers between rounds, for as long as it leads.
+/// State that the balancing controller keeps from one check of the cluster to the next. The state is dropped when this
+/// host stops leading the metadata group.
 #[derive(Default)]
 struct Memory {
     away: Since,
@@ -120,14 +123,15 @@ impl Since {
 }
 
 impl Controller {
-    /// Creates a controller. It raises the cluster's replication to `replication` once there are enough hosts.
+    /// Creates a controller. Once there are enough hosts, the controller raises the number of replicas per shard to
+    /// `replication`.
     pub fn new(options: BalanceOptions, replication: usize, client: MetaClient) -> Self {
         let BalanceOptions { replace_after, balance_leaders_after } = options;
         Controller { rules: Rules { replace_after, replication }, balance_leaders_after, client }
     }
 
-    /// Runs balancing rounds whenever `group`, this host's metadata replica, is the leader. Returns when the replica
-    /// stops.
+    /// Periodically checks and rebalances the cluster whenever `group`, this host's metadata replica, is the leader.
+    /// Returns when the replica stops.
     pub async fn run(&self, endpoint: &MetaEndpoint, group: &Group) {
         let leads = |leadership: &Leadership| matches!(leadership, Leadership::Leader { .. });
         let mut leadership = group.leadership();
@@ -151,18 +155,19 @@ impl Controller {
             };
             sleep(BUSY_INTERVAL).await;
             if !is_busy {
-                // Ignore the result: the next round starts when the table changes or when the timeout ends.
+                // Ignore the result. The loop continues in either case: when the cluster table changes, or when the
+                // timeout ends.
                 let _ = timeout(IDLE_INTERVAL - BUSY_INTERVAL, tables.changed()).await;
             }
         }
     }
 
-    /// Asks all hosts for their status once, and decides which replicas and leaders to move. Returns true if work is
-    /// under way.
+    /// Runs one round of the controller: asks each host for its status, and decides which replicas and leaders to move.
+    /// Returns true if work is under way.
     async fn round(&self, endpoint: &MetaEndpoint, table: &ClusterTable, memory: &mut Memory) -> bool {
         let reports = ask_hosts(&self.client, table).await;
-        // Skip the round if this host did not answer its own request. The fault may then be local, so missing answers
-        // do not show that other hosts are down.
+        // This host also asked itself for its status. If even that request got no answer, the fault may be local, and
+        // missing answers do not show that other hosts are down. So decide nothing this time.
         if !reports.contains_key(&endpoint.node) {
             return false;
         }

@@ -40,7 +40,7 @@ use member::Member;
 
 /// Maximum time for which a proposal is retried before it fails: long enough for two elections.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Delay between retries of a proposal, and between retries of this host's registration.
+/// Delay between retries of a proposal, and between this host's attempts to register in the cluster table.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Settings with which one host creates or joins a cluster.
@@ -53,8 +53,8 @@ pub struct ClusterOptions {
     pub zone: String,
     /// Initial settings of a new cluster. A host that joins an existing cluster ignores these settings.
     pub founding: FoundingOptions,
-    /// Internal addresses of some hosts in the cluster that this host joins. A founder contacts them in addition to the
-    /// other initial hosts.
+    /// Internal addresses of some hosts in the cluster that this host joins. If this host is one of the cluster's
+    /// initial hosts, it contacts these addresses in addition to the other initial hosts.
     pub join: Vec<String>,
     /// Network used to connect to other hosts.
     pub network: Network,
@@ -109,8 +109,8 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Opens the host's metadata replica, if the host has one. Background tasks then create the cluster or register
-    /// this host in it, continuing any earlier attempt.
+    /// Opens the host's metadata replica, if the host has one. Background tasks then create the cluster, or register
+    /// this host in the existing cluster. If a restart interrupted either step, the tasks continue it.
     ///
     /// The caller must serve [`Cluster::meta_service`], because the other hosts depend on that service. `led` lists the
     /// shards that this host leads; the service passes this list to any node that asks.
@@ -195,8 +195,8 @@ impl Cluster {
         self.endpoint.group().as_ref().map(Group::leadership)
     }
 
-    /// Returns this host's replica of the metadata group. The host uses the replica to transfer leadership before it
-    /// shuts down.
+    /// Returns this host's replica of the metadata group. Before the host shuts down, it uses the replica to transfer
+    /// the leadership of that group to another host.
     pub fn meta_group(&self) -> Option<Group> {
         self.endpoint.group()
     }
@@ -278,7 +278,7 @@ fn seeds(options: &ClusterOptions, folder: &DataFolder) -> Result<Vec<String>, S
     Ok(seeds)
 }
 
-/// Returns the initial hosts and the hosts to join, without this host.
+/// Returns the configured addresses of the other hosts: those that founded the cluster, and those in the `join` option.
 fn configured_seeds(options: &ClusterOptions, origin: &Origin) -> Vec<String> {
     let founders = match origin {
         Origin::Founder { hosts, .. } => hosts.as_slice(),

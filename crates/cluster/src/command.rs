@@ -24,8 +24,8 @@ pub enum MetaCommand {
         zone: String,
         store: u32,
     },
-    /// Records that the shard's Raft group has committed its first entry. Also gives a new id to each replica whose
-    /// host lost its store while the shard was being created. Such a replacement is postponed until this command.
+    /// Records that the shard's Raft group has committed its first entry. If a host lost its store while the shard was
+    /// being created, the replacement of its replica was postponed. This command gives each such replica a new id.
     ActivateShard {
         shard: ShardId,
     },
@@ -43,7 +43,8 @@ pub enum MetaCommand {
         asked: TableRevision,
     },
     ChangeAccess(Box<ChangeAccess>),
-    /// Drains a node (`Draining`), removes a node that holds no replicas (`Gone`), or undoes either (`Up`).
+    /// Sets a node's state. `Draining` moves all replicas off the node, `Gone` removes a node that holds no replicas,
+    /// and `Up` undoes either.
     SetNodeState {
         node: NodeUuid,
         state: NodeState,
@@ -58,17 +59,19 @@ pub struct ChangePlacement {
     pub decided_at: TableRevision,
     /// New target number of replicas per shard.
     pub replication: usize,
-    /// All nodes that count as lost from now on.
+    /// The complete new set of lost nodes, which replaces the set in the cluster table.
     pub lost: BTreeSet<NodeUuid>,
     /// Groups whose move is complete.
     pub end: Vec<GroupId>,
-    /// Groups whose running move is undone: the old replica stays, and the new replica leaves instead.
+    /// Raft groups whose running replica move is to be undone: the old replica stays, and the new replica leaves
+    /// instead.
     pub reverse: Vec<GroupId>,
     pub begin: Vec<WaitingMove>,
 }
 
 impl ChangePlacement {
-    /// Returns a placement change that changes nothing in `table`: it begins, ends and reverses no move.
+    /// Returns a `ChangePlacement` command that leaves `table` as it is. The command does not begin, end or reverse any
+    /// replica move.
     pub fn keeping(table: &ClusterTable) -> Self {
         ChangePlacement {
             decided_at: table.revision,

@@ -5,7 +5,7 @@
 //! could not apply that entry.
 //!
 //! Until the level is raised, an operator can downgrade the cluster to the previous version. Once the level is raised,
-//! a host that runs the previous version cannot register.
+//! a host that runs the previous version can no longer register with the cluster.
 
 use std::time::Duration;
 
@@ -50,8 +50,8 @@ async fn raise(endpoint: &MetaEndpoint, client: &MetaClient, table: &ClusterTabl
     }
     match endpoint.commit(&MetaCommand::RaiseFeatureLevel { level, asked: table.revision }).await {
         Ok(_) => tracing::info!(%level, "all hosts understand a higher feature level, and use it from now on"),
-        // The command is refused if the cluster table changed while the hosts were being asked. The table change also
-        // wakes the caller, which asks the hosts again.
+        // The command is refused if the cluster table changed while the hosts were being asked for their feature
+        // levels. That change also wakes this function's caller, which asks the hosts again.
         Err(CommitError::Refused(reason)) => tracing::debug!(%reason, "the feature level is not raised yet"),
         Err(reason) => tracing::info!(%reason, "the feature level could not be raised yet"),
     }
@@ -74,9 +74,9 @@ pub(crate) fn understood(said: u32) -> FeatureLevel {
     FeatureLevel(said).max(FeatureLevel::FIRST)
 }
 
-/// Returns an error message if `command` registers a host that is too old to apply the cluster's log entries. The host
-/// that receives the registration must make this check, because a host on version 0.1.0 does not check its own feature
-/// level.
+/// Returns an error message if `command` registers a host whose software is too old to apply the cluster's log entries.
+/// The host that receives the registration must make this check. The registering host cannot be relied on, because
+/// version 0.1.0 does not compare its feature level with the cluster's.
 pub(crate) fn refusal_if_registering_host_is_too_old(
     table: Option<&ClusterTable>,
     command: &MetaCommand,

@@ -5,12 +5,14 @@
 //!     └─ none has a log yet ──► each metadata host initialises group 0 with the same members
 //!          └─ group 0 has a leader ──► it proposes Bootstrap: the table exists
 //! ```
-//! Group 0 is the metadata group. Its members are recorded with their node uuids. A host whose data folder is emptied
-//! during founding gets a new uuid, so it is not asked to vote and cannot act as the lost replica. A host that stops at
-//! any step resumes from the state of group 0.
+//! Group 0 is the metadata group. Its Raft membership identifies each host by node uuid. A host whose data folder is
+//! emptied while the cluster is being created gets a new uuid. It is therefore not asked to vote, and cannot act as the
+//! replica that it lost. A host that stops at any step above continues after its restart, from the stored state of
+//! group 0.
 //!
-//! A host that loses its store during founding takes no further part, because the initial membership and table refer to
-//! the lost store. Once the table exists, that host registers its replacement store and gets new replicas.
+//! A host that loses its store while the cluster is being created takes no further part in the creation. The initial
+//! Raft membership and cluster table refer to the lost store, not to the new one. Once the cluster table exists, that
+//! host registers its new store and gets new replicas.
 
 mod plan;
 
@@ -44,7 +46,7 @@ pub struct FoundingOptions {
     pub shard_count: u16,
     /// Replicas per shard, capped at the number of hosts. Default 3.
     pub replication: usize,
-    /// The first project. Its default name is `default`.
+    /// The project that is created together with the cluster. Its name defaults to `default`.
     pub project: ProjectId,
     /// The first key for signing the project's participant tokens. If `None` (the default), a random key is generated.
     pub token_key: Option<TokenKey>,
@@ -100,7 +102,8 @@ pub(crate) struct Founder {
     pub group: Group,
     pub hosts: Vec<String>,
     pub position: usize,
-    /// More hosts to contact. If one of them has a cluster already, this host must not found another.
+    /// Addresses of further hosts to contact. If one of these hosts already belongs to a cluster, this host must not
+    /// create a new cluster.
     pub join: Vec<String>,
     pub options: FoundingOptions,
 }
@@ -258,8 +261,9 @@ impl Founder {
     }
 }
 
-/// Returns the initial metadata replicas, one on each of the first three or five initial hosts. Replica ids start at 1
-/// and follow the order of the host list.
+/// Returns the initial replicas of the metadata group, one on each of the first hosts in the list of initial hosts. The
+/// group has five replicas, or three with fewer than five hosts, or one per host with fewer than three. Replica ids
+/// start at 1 and follow the order of the host list.
 fn meta_replicas(answers: &[ProbedHostInfo]) -> Vec<Replica> {
     let replica = |(id, answer): (u64, &ProbedHostInfo)| Replica {
         replica: ReplicaId(id),

@@ -32,14 +32,15 @@ pub const DATA_FORMAT: u32 = 1;
 const FILE: &str = "conclave-identity";
 const NEW_FILE: &str = "conclave-identity.new";
 
-/// The way the node entered its cluster. Fixed when the data folder is first used.
+/// The way in which the node became a member of its cluster. It is set when the data folder is first used, and never
+/// changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     /// One of the initial hosts of a new cluster.
     Founder {
         /// Internal addresses of the initial hosts. The list is the same on each of them.
         hosts: Vec<String>,
-        /// This host's index in the list, from 0.
+        /// This host's index in `hosts`, from 0.
         position: usize,
     },
     /// The node joined an existing cluster.
@@ -61,8 +62,8 @@ impl Origin {
         }
     }
 
-    /// Returns the id of the metadata replica that this node holds when the cluster is created, if any. The first three
-    /// initial hosts each hold a metadata replica. With five or more initial hosts, the first five do.
+    /// Returns the id of the metadata replica that this node holds when the cluster is created, if any. If the cluster
+    /// starts with five or more hosts, the first five hold a metadata replica each. Otherwise the first three do.
     pub fn meta_replica(&self) -> Option<ReplicaId> {
         match self {
             Origin::Founder { hosts, position } if *position < metadata_host_count(hosts.len()) => {
@@ -219,15 +220,16 @@ impl DataFolder {
         })
     }
 
-    /// Prepares a new folder for a cluster that exists already. Must be called before the store is opened.
+    /// Prepares a host's new data folder for joining an existing cluster. Must be called before the store is opened.
     ///
     /// If the table lists a node at the address `advertise`, that node has lost its folder. This folder then takes over
     /// that node's id, with a higher store number. The higher number tells the cluster that the node's data is lost, so
-    /// the cluster rebuilds the node's replicas. One of the initial hosts gets a higher store number even if the table
-    /// does not list it. With the first store number, it would take part in creating the cluster again.
+    /// the cluster rebuilds the node's replicas. A host that is configured as one of the initial hosts always gets a
+    /// higher store number, even if the table does not list it. If it kept the first store number, it would try to
+    /// create the cluster again.
     ///
-    /// If the cluster table already lists the node that this data folder belongs to, the folder keeps its store and
-    /// only records the cluster id.
+    /// If the cluster table already lists this data folder's own node id, the folder keeps its store number, and this
+    /// function only records the cluster id in it.
     pub fn prepare_folder_for_existing_cluster(
         &self,
         table: &ClusterTable,
@@ -341,7 +343,7 @@ fn replace_file(folder: &Path, name: &str, text: &str) -> Result<(), FolderError
     fs::rename(&new, &file).map_err(|source| io_error(&file, "replacing", source))?;
     let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
     synced.map_err(|source| io_error(folder, "syncing the folder", source))?;
-    // Sync the parent too, so that a newly created folder survives a power cut.
+    // Sync the parent directory too, so that a newly created data folder survives a power cut.
     match folder.parent().filter(|parent| !parent.as_os_str().is_empty()) {
         Some(parent) => fs::File::open(parent)
             .and_then(|parent| parent.sync_all())

@@ -25,7 +25,7 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeaderHints {
     shards: BTreeMap<ShardId, LeaderHint>,
-    /// Feature level by host address.
+    /// The highest feature level that each host supports, keyed by the host's address.
     levels: BTreeMap<String, FeatureLevel>,
 }
 

@@ -1,11 +1,11 @@
 //! Cluster metadata: the nodes, the placement of shards, the projects and their credentials.
 //!
-//! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches it. Only
-//! [`MetaCommand`]s change the table. The proposer of a command makes the decisions, and applying the command only
-//! records them.
+//! The metadata group (Raft group 0) owns the [`ClusterTable`]; every host and gateway watches the table. Only
+//! [`MetaCommand`]s change the table. The node that proposes a command makes all decisions and puts them into the
+//! command. Applying the command only records them.
 //!
-//! This crate must not depend on rooms, openraft, RocksDB or the host's code for running shards. While the metadata
-//! group is down, rooms are still served; only changes to the table are unavailable.
+//! This crate must not depend on the code for rooms, on openraft, on RocksDB or on the host's code for running shards.
+//! While the metadata group is down, hosts still serve rooms; only the cluster table cannot be changed.
 //!
 //! Start with [`table`] and [`command`], then [`machine`] (the group's state machine), [`identity`] (a data folder's
 //! identity), [`founding`] (cluster creation), [`membership`] (syncing Raft membership with the table), [`balance`]

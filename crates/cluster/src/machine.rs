@@ -20,7 +20,7 @@ const TABLE_KEY: [u8; 3] = [0, 0, 1];
 pub struct MetaOutcome {
     /// Revision of the table after the command.
     pub revision: TableRevision,
-    /// False if the table was already in the requested state.
+    /// False if the command changed nothing, because the cluster table was already in the requested state.
     pub changed: bool,
 }
 
@@ -99,7 +99,8 @@ impl StateMachine for MetaMachine {
     }
 }
 
-/// Publishes the table, unless the host has already received this or a later revision from another host.
+/// Makes `table` the host's current cluster table, unless the host has already received this or a later revision from
+/// another host.
 fn publish(published: &TableSender, table: Option<Arc<ClusterTable>>) {
     published.send_if_modified(|current| {
         let is_new = revision_of(current) < revision_of(&table);

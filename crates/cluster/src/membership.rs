@@ -5,15 +5,15 @@
 //! the listed replicas the voters. The group keeps accepting writes during these steps. The leader records no progress,
 //! so a new leader simply continues from the current membership.
 //!
-//! A leader that the table no longer lists first transfers its leadership. If it removed itself, the group would have to
-//! wait for an election.
+//! If the cluster table no longer lists the leader itself, the leader first transfers its leadership. If it removed
+//! itself from the group instead, the group would have to wait for an election.
 //!
-//! If the group has a member that is newer than the leader's table, the leader changes nothing, because removing that
-//! member would undo a move. Any other outdated table does no harm. Such a table may list a replica that has since been
-//! replaced, and the leader may add that replica as a learner. No host answers for a replaced replica id, so that
-//! learner never catches up or becomes a voter. The leader waits for the learner until it sees the newer table or is
-//! deposed. The next leader removes the learner. Raft itself rejects a change by a deposed leader, and a change based
-//! on an outdated membership.
+//! The leader's copy of the cluster table may be outdated. If the group has a member that was added after that copy was
+//! made, the leader changes nothing, because removing that member would undo a replica move. In all other cases, acting
+//! on an outdated table is harmless. The table may list a replica that has since been replaced, and the leader may add
+//! that replica as a learner. No host answers for a replaced replica id, so that learner never catches up or becomes a
+//! voter. The leader waits for the learner until it sees the newer table or is deposed. The next leader removes the
+//! learner. Raft itself rejects a change by a deposed leader, and a change based on an outdated membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,8 +25,8 @@ use tokio::time::{sleep, timeout};
 use crate::TableWatch;
 use crate::table::ClusterTable;
 
-/// A learner that is at most this many log entries behind is promoted to voter. The other voters can commit without the
-/// new voter while it catches up.
+/// A learner that is at most this many log entries behind is promoted to voter. This small lag does not delay commits,
+/// because the other voters can commit without the new voter.
 const CAUGHT_UP_WITHIN: u64 = 256;
 /// Interval for polling a learner's replication progress, for which there is no notification.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -41,7 +41,7 @@ pub enum Step {
     Done,
     /// Remove these learners, which the cluster table does not list.
     Remove(BTreeSet<ReplicaId>),
-    /// Add this replica, which the table lists, as a learner.
+    /// Add this replica as a learner, because the cluster table lists it for the group.
     Add(ReplicaId, PeerAddress),
     /// Transfer the leadership to one of these voters, because the leader is leaving the group.
     HandOver(BTreeSet<ReplicaId>),
@@ -73,8 +73,8 @@ pub fn listed(table: &ClusterTable, group: GroupId) -> Members {
         .collect()
 }
 
-/// Returns the next membership action for a group that this replica leads. Addresses are not compared, because peers
-/// are looked up by node id.
+/// Returns the next membership action for a group that this replica leads. A member whose address has changed needs no
+/// action, because peers are looked up by node id.
 pub fn next_membership_step(status: &GroupStatus, table: &ClusterTable) -> Step {
     match status.voters.keys().chain(status.learners.keys()).all(|member| *member < table.next_replica) {
         true => step_towards(status, &listed(table, status.group)),
@@ -104,9 +104,9 @@ fn step_towards(status: &GroupStatus, listed: &Members) -> Step {
         return Step::Done;
     }
     match status.learners.keys().all(|learner| is_learner_caught_up(status, *learner)) {
-        // Make the listed replicas voters, and keep this leader as a voter too. A leader that is leaving the group gets
-        // here only if no listed replica is a voter yet. It must stay a voter until it has transferred leadership to
-        // one of them.
+        // Make the replicas that the cluster table lists voters, and keep this leader as a voter too. If this leader is
+        // leaving the group, this line runs only while none of the listed replicas is a voter yet. The leader must stay
+        // a voter until it has transferred leadership to one of them.
         true => Step::Vote(listed.keys().copied().chain([status.replica]).collect()),
         false => Step::Wait,
     }

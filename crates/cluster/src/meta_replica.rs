@@ -1,9 +1,10 @@
 //! Opens, runs and erases this host's replica of the metadata group, as the cluster table assigns it.
 //!
-//! A founding host keeps its initial metadata replica in its first store. If that store is lost, the host starts with
-//! an empty replacement store. The host must not found the cluster again, and must not vote under the lost replica's
-//! id. Instead, the host waits until the table assigns it a new replica, as any host without one does. The host
-//! persists the new replica id before opening the replica, so that it reopens the same replica after a crash.
+//! A host that founds the cluster gets its initial metadata replica only in its original store. If that store is lost,
+//! the host starts with an empty replacement store. The host must not found the cluster again, and must not vote under
+//! the lost replica's id. Instead, like any host without a metadata replica, it waits until the table assigns it a new
+//! one. The host persists the new replica id before opening the replica, so that it reopens the same replica after a
+//! crash.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,9 +24,9 @@ use crate::service::MetaEndpoint;
 use crate::table::ClusterTable;
 use crate::{TableSender, TableWatch, feature_level, retired};
 
-/// Storage key for the id of the metadata replica that the cluster table assigned to this store.
+/// Storage key of this store's replica id in the metadata Raft group. The cluster table assigns that id.
 const RECORD: &[u8] = b"M";
-/// Timeout of one attempt to reconcile the membership.
+/// Timeout of one attempt to make the metadata group's Raft membership match the cluster table.
 const RECONCILE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Delay before the next attempt to reconcile the metadata group's membership.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,7 +53,7 @@ fn recording(replica: ReplicaId) -> WriteBatch {
     batch
 }
 
-/// Opens a metadata replica, which publishes its tables to `table`.
+/// Opens a replica of the metadata group. The replica publishes each new version of the cluster table to `table`.
 pub(crate) async fn open(
     replica: ReplicaId,
     raft: &RaftNode,
@@ -63,7 +64,7 @@ pub(crate) async fn open(
     Ok(raft.open(GroupId::META, replica, Box::new(machine)).await?)
 }
 
-/// Runs whichever metadata replica the cluster table assigns to this host.
+/// Runs this host's replica of the metadata Raft group, whenever the cluster table assigns one to the host.
 pub(crate) struct Keeper {
     pub endpoint: Arc<MetaEndpoint>,
     pub client: MetaClient,
@@ -75,7 +76,8 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    /// Runs until the host stops. Stopping interrupts only waits, never the opening or erasing of a replica.
+    /// Runs this host's metadata replica until the host stops. A stop takes effect only while this task is waiting,
+    /// never while it opens or erases a replica.
     pub async fn run(self) -> Result<(), StartError> {
         let cancelled = &self.endpoint.cancelled;
         loop {
@@ -100,15 +102,16 @@ impl Keeper {
     }
 
     /// True if `replica` was moved out of the metadata group, so that this host must erase it. Always false if the
-    /// table lists another store number for this host. Such a host runs on an old copy of its data folder, and must
-    /// exit without erasing anything.
+    /// cluster table says that this host has another store (database) than the one that it has opened. Such a host runs
+    /// on an old copy of its data folder, and must exit without erasing anything.
     fn has_moved_away(&self, table: &ClusterTable, replica: ReplicaId) -> bool {
         let is_current = table.node(self.endpoint.node).is_some_and(|node| node.store == self.store);
         is_current && table.has_retired(GroupId::META, replica)
     }
 
-    /// Runs the background tasks of the metadata group's leader. Never returns, even after these tasks have ended: the
-    /// caller would then erase the replica, although the replica has only failed.
+    /// Runs the background tasks of the metadata group's leader. Never returns, even if a failure of the replica ends
+    /// these tasks. The caller would take a return to mean that the replica has moved to another host, and would erase
+    /// the replica.
     async fn run_metadata_leader_tasks(&self, group: &Group) {
         tokio::join!(
             keep_membership_in_sync(group.clone(), self.endpoint.table.clone()),

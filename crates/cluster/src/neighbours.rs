@@ -2,7 +2,8 @@
 //!
 //! If two clusters were founded with the same host list and token, a host of one cluster can open a data folder of the
 //! other without error. The host's metadata replica then holds the wrong cluster's table. The other hosts reject that
-//! replica, but the operator does not notice. To detect the mix-up, the host asks the other hosts for their cluster id.
+//! replica, but this alone would not alert the operator. To detect the mix-up, the host asks the other hosts for their
+//! cluster id.
 //!
 //! A host with the correct folder must not stop because a single other host has a wrong folder. A host therefore
 //! considers its own folder wrong only if there are at least two other hosts, and all of them report the same foreign
@@ -19,12 +20,12 @@ use crate::client::MetaClient;
 
 /// Delay before probing the hosts again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum number of other hosts for the check. If only two hosts disagree on the cluster id, neither can tell whose
-/// data folder is wrong.
+/// Minimum number of other hosts that this host needs to detect that its own data folder belongs to another cluster. If
+/// just two hosts disagree on the cluster id, neither can tell whose data folder is wrong.
 const MIN_OTHERS: usize = 2;
 
-/// Asks the other hosts for their cluster id repeatedly. Returns `None` as soon as any host reports the id `ours`.
-/// Returns a foreign cluster id as soon as all hosts report that same id.
+/// Detects that the other hosts belong to a different cluster, by asking them repeatedly for their cluster id. Returns
+/// `None` as soon as any host reports the id `ours`. If all hosts report the same foreign id, returns that id.
 pub(crate) async fn detect_other_cluster(
     client: &MetaClient,
     others: &[String],

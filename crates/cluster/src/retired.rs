@@ -8,12 +8,12 @@ use conclave_raft::{OpenReplicaError, RaftNode};
 use conclave_storage::{Engine, EngineError, Family, KeyRange, WriteBatch};
 use conclave_types::{GroupId, ReplicaId};
 
-/// First byte of the key under which a group's last retired replica id is stored.
+/// First byte of the key that stores the id of a group's most recently erased replica.
 const RETIRED: u8 = b'X';
 /// First byte of a key that exists while a group's data is being erased.
 const ERASING: u8 = b'E';
 
-/// True if this store has erased `replica`, or a later replica of the group.
+/// True if this store has erased `replica`, or a replica of the same group with a higher id.
 pub fn was_erased(engine: &dyn Engine, group: GroupId, replica: ReplicaId) -> Result<bool, EngineError> {
     let Some(value) = engine.get(Family::Node, &key(RETIRED, group))? else { return Ok(false) };
     Ok(replica.0 <= u64::from_be_bytes(value.as_ref().try_into().map_err(|_| foreign())?))
@@ -35,7 +35,7 @@ pub(crate) async fn finish_erasing(engine: &dyn Engine, raft: &RaftNode) -> Resu
     Ok(())
 }
 
-/// Returns the writes that retire `replica` and mark its data as being erased.
+/// Returns the writes which record that `replica` has left its group for good, and that its data is being erased.
 fn marks(group: GroupId, replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, key(RETIRED, group), replica.0.to_be_bytes());
@@ -47,8 +47,8 @@ async fn erase_data(raft: &RaftNode, group: GroupId) -> Result<(), OpenReplicaEr
     raft.erase(group).await?;
     let mut batch = WriteBatch::new();
     batch.delete(Family::Node, key(ERASING, group));
-    // Delete the `ERASING` mark durably. If a crash brought the mark back, the next start would erase any new replica
-    // of the group on this host.
+    // Delete the `ERASING` key, which marks an unfinished erasure, and sync the deletion. If a crash undid the
+    // deletion, the next start would erase the group's data again, including any new replica of the group on this host.
     Ok(raft.write_durably(batch).await?)
 }
 

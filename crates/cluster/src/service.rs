@@ -29,7 +29,7 @@ use crate::table::TableRevision;
 use crate::table::wire::node_uuid;
 use crate::token::{ClusterToken, Purpose};
 
-/// State behind the metadata service. Each host has one.
+/// State that the handlers of the gRPC metadata service share. Each host has one instance.
 pub struct MetaEndpoint {
     pub(crate) token: ClusterToken,
     pub(crate) node: NodeUuid,
@@ -170,8 +170,9 @@ impl MetaService for MetaEndpoint {
         {
             return Err(Status::unavailable(format!("it belongs to another cluster, {}", table.cluster)));
         }
-        // Refuse these commands before they reach the log if the cluster's feature level is too low. A replica of an
-        // older version would stop at the unknown command, even if newer replicas refused the command when applying it.
+        // If the cluster's feature level is too low, some replicas may run an older version that does not know these
+        // commands. Such a replica would stop when it finds one in the log. So refuse the commands here, before they
+        // reach the log, and not when they are applied.
         if matches!(command, MetaCommand::SetNodeState { .. } | MetaCommand::ChangePlacement(_))
             && let Some(Err(refusal)) = table.as_deref().map(require_level_for_moves)
         {

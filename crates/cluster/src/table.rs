@@ -53,7 +53,8 @@ pub struct ClusterTable {
     /// All shards, indexed by shard id. Their number is a power of two and never changes.
     pub shards: Vec<Shard>,
     pub projects: BTreeSet<ProjectId>,
-    /// The built-in signing keys. Unlike API keys, they are stored with their secrets.
+    /// The cluster's built-in keys for signing participant tokens. The table stores their secrets, whereas it does not
+    /// store the secrets of API keys.
     pub token_keys: BTreeMap<KeyId, TokenKey>,
     pub access: Access,
     pub moves: Moves,
@@ -109,7 +110,7 @@ pub enum ShardState {
     Active,
 }
 
-/// A key that participant tokens of a project are signed with.
+/// A project's key for signing participant tokens.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TokenKey {
     pub kid: KeyId,
@@ -228,8 +229,8 @@ impl ClusterTable {
         self.token_keys.get(kid)
     }
 
-    /// Returns a project's built-in token keys as API key records. If a built-in key was revoked or given an expiry
-    /// time, [`Access`] holds a newer record of that key.
+    /// Returns a project's built-in keys for signing tokens, converted to API key records. These records show no
+    /// revocation or expiry time. If a key has either, its up-to-date record is in [`Access`].
     pub fn built_in_keys(&self, project: &ProjectId) -> impl Iterator<Item = ApiKeyRecord> {
         self.token_keys.values().filter(move |key| key.project == *project).map(|key| ApiKeyRecord {
             kid: key.kid.to_string(),

@@ -1,12 +1,15 @@
-//! Follows the cluster table and the leader hints. Gateways and commands follow both. Hosts follow only the table: even
-//! a host with a metadata replica does so, because that replica may be moved to another host.
+//! Keeps a local copy of the cluster table and of the leader hints (each shard's last reported leader). Gateways and
+//! command-line tools use both. Hosts use only the table. Even a host with a replica of the metadata group gets the
+//! table this way, because that replica may be moved to another host.
 //!
 //! The client streams the table from two members of the metadata group at once, because one member may be cut off by a
 //! network partition without knowing it. A received table replaces the current table only if its revision is newer.
-//! Hosts outside the metadata group also serve the table, but the client streams from such a host for only seconds at a
-//! time. Without this time limit, those hosts could stream from each other in a cycle and never get an update.
+//! Hosts outside the metadata group also serve their copy of the table, but the client leaves such a source after a few
+//! seconds. Those hosts run this client too, so without the time limit they could stream from each other in a cycle and
+//! never get an update.
 //!
-//! Leader hints are streamed from every host, because each host reports only the shards that it leads.
+//! A leader hint says which host leads a shard. The client streams the hints from every host, because each host reports
+//! only the shards that it leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,9 +28,10 @@ use crate::table::ClusterTable;
 use crate::token::ClusterToken;
 use crate::{TableSender, TableWatch};
 
-/// Number of hosts from which the table is streamed at once.
+/// Number of hosts from which the client streams the cluster table at the same time.
 const TABLE_STREAMS: usize = 2;
-/// Maximum time to stream the table from a host outside the metadata group before trying a member again.
+/// Maximum time for which the client streams the cluster table from a host that is not in the metadata group.
+/// Afterwards the client tries a host of that group again.
 const NON_MEMBER_STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Client that follows a cluster's table and leader hints. Stops when dropped.
@@ -63,9 +67,9 @@ impl TableClient {
         started
     }
 
-    /// Starts streaming updates of the cluster table from other hosts into this host's `table`. A host that is founding
-    /// a cluster must not adopt the table of another cluster. Such a host therefore starts streaming only after its own
-    /// metadata replica has published a table.
+    /// Starts streaming updates of the cluster table from other hosts into this host's `table`. A host that is creating
+    /// a new cluster must not adopt the table of another cluster. Such a host therefore starts streaming only after its
+    /// own replica of the metadata group has published a table.
     pub(crate) fn for_host(host: FollowingHost, client: MetaClient, table: TableSender) -> TableClient {
         let started = TableClient::idle(host.seeds, client, table, Some(host.address));
         for turn in 0..TABLE_STREAMS {
@@ -182,9 +186,9 @@ impl Follower {
         }
     }
 
-    /// Returns the hosts to stream the cluster table from. The members of the metadata group come first. The configured
-    /// seed addresses and the other hosts come next, because all members in the last known table may have been
-    /// replaced.
+    /// Returns the hosts to stream the cluster table from, in order of preference. The members of the metadata group
+    /// come first. The configured seed addresses and all other hosts follow as a fallback, in case the group has since
+    /// replaced all those members.
     fn table_sources(&self) -> Vec<Source> {
         let table = self.table.borrow().clone();
         let members = members(table.as_deref());

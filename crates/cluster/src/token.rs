@@ -1,7 +1,7 @@
 //! The cluster token: the secret shared by the nodes of a cluster.
 //!
-//! The token is never sent or stored. Only HMAC proofs derived from it are, and each proof is bound to one purpose, so
-//! it cannot be replayed for another.
+//! The token is never sent or stored. Nodes send and store only HMAC proofs that are derived from the token. Each proof
+//! is bound to one purpose, so it cannot be replayed for another.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,13 +28,13 @@ pub struct TokenError {
 pub(crate) enum Purpose {
     /// Peer handshakes.
     Peer,
-    /// Calls of the metadata service.
+    /// Proof that is sent with calls to the metadata service.
     Meta,
-    /// The proof in a host's response when another host asks for its identity. The HMAC includes the asking host's
-    /// nonce.
+    /// A host's response when another host asks for its identity. The HMAC proves that the responding host has the
+    /// cluster token, and covers a nonce from the asking host.
     Probe,
-    /// An HMAC that is stored in a data folder. At its next start, the host uses it to check that the cluster token is
-    /// the same.
+    /// An HMAC that a host stores in its data folder. At its next start, the host uses the HMAC to check that the
+    /// cluster token has not changed.
     Folder,
     /// Derivation of the root key, from which the cluster's other secrets are derived. The root key is never sent or
     /// stored.
@@ -49,7 +49,8 @@ impl ClusterToken {
         Ok(ClusterToken(hex(&bytes).into_bytes()))
     }
 
-    /// Returns the proof that peers exchange in the transport's handshake.
+    /// Returns the value with which a node proves to its peers, in the transport's handshake, that it knows the cluster
+    /// token.
     pub fn peer_proof(&self) -> [u8; 32] {
         self.proof(Purpose::Peer, &[])
     }

@@ -142,8 +142,8 @@ async fn host_without_metadata_replica_serves_the_table_and_can_propose() {
 }
 
 /// A host starts with the data folder of an earlier cluster that had the same addresses and token. The host can detect
-/// the wrong folder only if every other host answers. While one of the other hosts is down, the host therefore keeps
-/// running with the wrong folder.
+/// the wrong folder only if every other host answers. In this test one other host is down, so the host keeps running
+/// with the wrong folder.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn host_with_another_clusters_folder_cannot_change_the_table() {
     let seeds = founders(3);

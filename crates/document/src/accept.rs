@@ -10,8 +10,9 @@
 //! | after a clock gap, or dependent on such a part | not applied yet; [`Accepted::missing`] lists the clocks it needs |
 //! | everything else | kept, in updates that can be pushed one after the other |
 //!
-//! The deleted element that replaces omitted content has the same clocks, so edits that depend on those clocks can
-//! still be applied. Once the editor has applied [`Accepted::repair`], its document matches the room's.
+//! The server replaces omitted content with a deleted element that has the same clocks. Edits that depend on those
+//! clocks can therefore still be applied. The update [`Accepted::repair`] deletes the omitted content from the editor's
+//! copy too, so that the copy matches the room's document.
 
 mod dependencies;
 mod left_out;
@@ -35,7 +36,7 @@ use left_out::RootTypeNameFinder;
 pub struct Accepted {
     /// The updates to store, in order. No update in the list depends on a later update.
     pub parts: Vec<Bytes>,
-    /// Elements that can never be stored, regardless of the document's state.
+    /// Elements of the update that the server refuses permanently, whatever the document contains.
     pub left_out: Vec<LeftOut>,
     /// An update that deletes the elements in `left_out`. Applying it makes the sender's copy of the document match the
     /// server's copy.
@@ -45,14 +46,15 @@ pub struct Accepted {
     pub missing: Vec<RequiredClock>,
 }
 
-/// Splits an editor's update into smaller updates that the server can store, and reports the elements that the server
-/// must omit. The update may be as large as a whole document.
+/// Splits an editor's update into smaller updates that the server can store. Elements that the server cannot store are
+/// left out and reported. The update may be as large as a whole document.
 ///
-/// `known` is the target document's state vector, or a subset of it. Blocks that depend on clocks which the document
-/// lacks are held back. If `known` is `None`, the document is assumed to have all dependencies. No returned part
-/// exceeds `max_bytes` or the maximum update size.
+/// `known` is the state vector of the document that will receive the update, or a subset of that state vector. Blocks
+/// whose dependencies are not in `known` are held back. If `known` is `None`, the document is assumed to have all
+/// dependencies. None of the returned updates exceeds `max_bytes` or the maximum update size.
 ///
-/// Takes time nearly linear in the update's size. Blocks are copied unchanged.
+/// The running time is nearly linear in the update's size. The update's Yjs blocks are copied unchanged into the
+/// returned parts.
 ///
 /// # Errors
 ///

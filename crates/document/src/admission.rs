@@ -5,8 +5,9 @@
 //! updates of a document have no clock gaps, which is this crate's main invariant. Without gaps, yrs can apply every
 //! stored update at once and keeps none pending.
 //!
-//! Two checks need the document: an element's parent must be a shared type, and an element's two neighbours must have
-//! the same parent. These checks run when the document is loaded ([`places`](crate::places)).
+//! Two checks need the document as well as the update: a Yjs item's parent must be a shared type, and the item's left
+//! and right neighbours must have the same parent. These checks run when the document is loaded
+//! ([`places`](crate::places)).
 
 mod causality;
 mod trial_apply;
@@ -20,7 +21,7 @@ use crate::places::{MAX_NESTED_TYPES, Places};
 use crate::structure::{self, Block, Bounds, Content, Id, Place, Visitor};
 use causality::{Link, Step};
 
-/// The reason why an update is invalid. Always a client error, so retrying does not help.
+/// The reason why a Yjs update is invalid. The fault is always the client's, so retrying does not help.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UpdateError {
     #[error("update has {bytes} bytes, more than {limit}")]
@@ -72,14 +73,14 @@ pub fn validate(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(update, Bounds::UPDATE).map(|survey| survey.clocks)
 }
 
-/// Returns the clocks of a stored update or of a document's stored snapshot. Accepts more bytes and Yjs clients than a
-/// new update may have.
+/// Returns the Yjs clocks of a stored update or of a document's stored snapshot. Stored data may have more bytes and
+/// Yjs clients than a new update, so this function applies higher limits.
 pub fn clocks_of(piece: &[u8]) -> Result<UpdateClocks, UpdateError> {
     survey(piece, Bounds::DOCUMENT).map(|survey| survey.clocks)
 }
 
 /// Runs [`validate`], then checks that yrs can decode the update. If the update is small, also checks that yrs can
-/// apply it to a stub document.
+/// apply it, using a throwaway document in place of the real one.
 ///
 /// For a 20-byte keystroke update, validation takes 0.12 us and the whole call 3 us.
 pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
@@ -95,7 +96,8 @@ pub fn admit(update: &[u8]) -> Result<UpdateClocks, UpdateError> {
 #[derive(Debug, Default)]
 pub(crate) struct Survey {
     pub clocks: UpdateClocks,
-    /// Number of nested types that the update inserts: an upper bound on their nesting depth.
+    /// Number of nested Yjs types that the update inserts. This count is also an upper bound on how deeply these types
+    /// are nested.
     pub types: usize,
     /// The update's delete set: deleted clock ranges, grouped by client.
     pub deleted: Vec<AddedClocks>,
@@ -110,8 +112,8 @@ pub(crate) struct Survey {
     parents: Vec<Id>,
 }
 
-/// Parses the update with [`survey`]. If it inserts more shared types than the nesting limit, also checks how deeply
-/// they are nested.
+/// Parses the update with [`survey`], and checks how deeply its shared types are nested. Skips that check if the update
+/// has too few types to exceed the nesting limit.
 pub(crate) fn parse_update_and_check_nesting(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError> {
     let survey = survey(piece, bounds)?;
     if survey.types > MAX_NESTED_TYPES {
@@ -131,7 +133,7 @@ pub(crate) fn survey(piece: &[u8], bounds: Bounds) -> Result<Survey, UpdateError
 }
 
 impl Survey {
-    /// Returns the number of clients that the update refers to.
+    /// Returns the number of Yjs clients that the update refers to.
     pub fn clients(&self) -> usize {
         self.clocks.added.len() + self.clocks.required.len()
     }
@@ -193,7 +195,8 @@ impl Surveyor {
         if let Some(pair) = clocks.added.windows(2).find(|pair| pair[0].client == pair[1].client) {
             return Err(UpdateError::RepeatedClient { client: pair[0].client });
         }
-        // The blocks of a single client are already in causal order.
+        // Sort the blocks into causal order only if the update has several Yjs clients. One client's blocks are already
+        // in that order.
         if sections.len() > 1 {
             let steps = causality::order(&sections, &links)?;
             survey.steps = steps
@@ -208,7 +211,8 @@ impl Surveyor {
     }
 }
 
-/// Returns the clocks that the document must already have: one per client, sorted by client.
+/// Returns the clocks that a document must already have before the update can be applied: one per Yjs client, sorted by
+/// client.
 fn required(added: &[AddedClocks], links: &[Link], deleted: &[AddedClocks]) -> Vec<RequiredClock> {
     let linked = links.iter().map(|link| RequiredClock { client: link.on.client, clock: link.on.clock + 1 });
     let named = deleted.iter().map(|range| RequiredClock { client: range.client, clock: range.to });

@@ -7,8 +7,8 @@
 //! - A later insertion into a garbage-collected shared type is garbage-collected as well. A replica that has not
 //!   compacted yet deletes the same insertion, so the content is invisible on both replicas.
 //!
-//! The encoded bytes may differ between replicas, but the state vector and delete set do not. Before returning the
-//! compacted document, compaction reloads it and verifies its state vector and delete set.
+//! The encoded bytes may differ between replicas, but the state vector and delete set do not. Before compaction returns
+//! its result, it reloads the compacted document and checks that the state vector and delete set are preserved.
 
 use bytes::Bytes;
 use conclave_types::{AddedClocks, Clocks, YjsClient};

@@ -1,12 +1,12 @@
-//! Uses the delete set of an editor's sync reply to skip or shrink that reply. The sync reply is the update that the
-//! editor sends in response to a state vector.
+//! Uses the delete set in an editor's sync reply to decide whether the server can ignore the reply, or remove deleted
+//! content from it. The sync reply is the update that the editor sends in response to a state vector.
 //!
 //! A state vector does not show which deletions the server already has. Yjs therefore includes its whole delete set in
 //! every sync reply. A client that has just received the document may reply with deletions only. The server usually has
-//! all of those deletions already, and can then skip the reply.
+//! all of those deletions already, and then need not store the reply.
 //!
-//! Yjs also sends deleted content in full while the user can still undo or redo it, for example an undone paste.
-//! Removing the deleted content shrinks the reply.
+//! An editor's reply can also contain deleted content in full, because Yjs keeps such content while the user can still
+//! undo or redo the edit. An example is a paste that was undone. Stripping this content shrinks the reply.
 
 use std::collections::BTreeMap;
 
@@ -25,8 +25,8 @@ pub struct Deletions {
     has_blocks: bool,
 }
 
-/// True if the update `answer` adds nothing to the stored `updates`. That is the case if `answer` inserts nothing and
-/// `updates` already contain all of its deletions.
+/// True if the new update `answer` adds nothing to the stored `updates`. That is the case if `answer` inserts nothing,
+/// and deletes only what `updates` have already deleted.
 pub fn is_redundant_update<'a>(
     updates: impl IntoIterator<Item = &'a [u8]>,
     answer: &[u8],
@@ -65,13 +65,13 @@ struct Collecting<'a> {
     update: &'a [u8],
     deletions: Deletions,
     bytes: Vec<u8>,
-    /// Number of leading bytes of `update` that have already been processed into `bytes`.
+    /// Number of bytes at the start of `update` that are already handled. Their output is in `bytes`.
     copied: usize,
 }
 
 impl Visitor for Collecting<'_> {
-    /// Handles a block with unsupported content like any other block. [`accept`](crate::accept()) later decides whether
-    /// to store the block.
+    /// Handles a block with unsupported content like any other block. It is up to [`accept`](crate::accept()) to decide
+    /// later whether the block is stored.
     fn flawed(&mut self, block: &Block, _: UpdateError) -> Result<(), UpdateError> {
         self.block(block)
     }
@@ -81,8 +81,8 @@ impl Visitor for Collecting<'_> {
     }
 
     fn block(&mut self, block: &Block) -> Result<(), UpdateError> {
-        // Only plain content is garbage-collected here. Skip shared types, which may contain other elements, and blocks
-        // that are already garbage-collected.
+        // Garbage-collect only deleted blocks with plain content. Skip shared types, which may contain other items, and
+        // blocks that are already garbage-collected.
         let is_plain = block.content == Content::Plain && block.place != Place::Gone;
         if is_plain && self.deletions.hold(block.client, &[(block.clock, block.clock + block.len)]) {
             self.bytes.extend(&self.update[self.copied..block.bytes.0]);

@@ -1,7 +1,8 @@
-//! Finds out if a root type was a map before all its content was deleted.
+//! Determines whether a Yjs root type is a map, even after all its content was deleted.
 //!
-//! Updates do not record whether a root type is a map. But every map element is encoded with a flag that says it has a
-//! key. The first element of a root type keeps this flag even after the element is deleted and garbage-collected.
+//! Updates do not record whether a root type is a map. But every element of a map is encoded with a flag that says that
+//! the element has a key. The first element that was inserted into a root type keeps this flag, even after its content
+//! is deleted and garbage-collected.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,8 +11,8 @@ use conclave_types::YjsClient;
 use crate::admission::UpdateError;
 use crate::structure::{self, Block, Bounds, Place, Visitor};
 
-/// Returns the names of the root types that are or were maps: all their elements, including deleted ones, have a key.
-/// `pieces` are the document's updates.
+/// Returns the names of the root types that are maps, including maps whose entries have all been deleted. A root type
+/// counts as a map if all its elements, deleted or not, have a key. `pieces` are the document's updates.
 pub fn maps<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<HashSet<&'a str>, UpdateError> {
     let mut roots = HashMap::new();
     for update in pieces {

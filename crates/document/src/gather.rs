@@ -20,8 +20,9 @@ pub struct Gathered {
     pub count: usize,
 }
 
-/// Merges `updates` into as few equivalent updates as possible, each merged update at most `max_bytes` long. An update
-/// is not merged if it is malformed, has blocks of several clients, or does not continue the previous update's clocks.
+/// Merges `updates` into as few equivalent updates as possible, each at most `max_bytes` long. An update is not merged
+/// into the preceding ones if it is malformed, has blocks of several Yjs clients, or does not start at the clock where
+/// its client's previous update ended.
 pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     if let [only] = updates {
         return vec![Gathered { update: only.clone(), count: 1 }];
@@ -43,7 +44,7 @@ pub fn gather(updates: &[Bytes], max_bytes: usize) -> Vec<Gathered> {
     all
 }
 
-/// The parsed content of an update with blocks of at most one client.
+/// The parsed content of a Yjs update whose blocks, if it has any, all come from one client.
 #[derive(Default)]
 struct Read {
     sections: usize,
@@ -81,13 +82,13 @@ impl Visitor for Read {
 struct Open {
     first: Bytes,
     count: usize,
-    /// Total size of the original updates: an upper bound on the merged size.
+    /// Total size of the updates merged so far: an upper bound on the size of the result.
     bytes: usize,
     sections: BTreeMap<YjsClient, Section>,
     deleted: BTreeMap<YjsClient, Vec<(u64, u64)>>,
 }
 
-/// Blocks of one client, without gaps.
+/// Blocks of one Yjs client with consecutive clocks.
 struct Section {
     from: u64,
     to: u64,
@@ -96,7 +97,8 @@ struct Section {
     text: Option<Text>,
 }
 
-/// A client's last block in the merged update, if that block is text. The next block may still append to the text.
+/// A Yjs client's last block in the merged update, if that block is text. The block is kept open, because the client's
+/// next block may continue the same text.
 struct Text {
     head: Vec<u8>,
     right: Option<Id>,
@@ -236,7 +238,7 @@ mod tests {
         let text: Vec<u16> = replica.text(ROOT).encode_utf16().collect();
         let length = text.len() as u32;
         let at = (f64::from(length) * at) as u32;
-        // Avoid splitting a surrogate pair, which this test does not cover.
+        // Avoid edits that split a surrogate pair. Such edits are outside the scope of this test.
         let is_whole = |at: u32| text.get(at as usize).is_none_or(|unit| !(0xdc00..0xe000).contains(unit));
         let at = if is_whole(at) { at } else { length };
         let delete = (0..=delete.min(length - at)).rev().find(|delete| is_whole(at + delete)).unwrap_or(0);
@@ -248,7 +250,7 @@ mod tests {
 
         #[test]
         fn merged_updates_are_equivalent_to_the_originals(edits in edits(), max_bytes in 30..2_000_usize) {
-            // Two writers type concurrently and exchange their updates at each edit of the second writer.
+            // Two writers type concurrently. They exchange their updates just before each edit of the second writer.
             let mut writers = [Replica::new(YjsClient(7)), Replica::new(YjsClient(300))];
             let mut log: Vec<Bytes> = Vec::new();
             let mut heard = [0, 0];

@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// Maximum number of steps for one comparison: about a tenth of a second.
+/// Maximum number of steps that the diff of two sequences may take. This many steps take about a tenth of a second.
 const MAX_STEPS: usize = 1 << 26;
 /// Maximum edit distance that Myers' algorithm searches. Its memory use grows with the square of this number.
 const MAX_EDITS: usize = 1_000;
@@ -20,7 +20,7 @@ pub struct Hunk {
     pub new: Range<usize>,
 }
 
-/// Returns the differences in order. No hunk is empty on both sides.
+/// Diffs two sequences, and returns the hunks in order. Every hunk deletes or inserts at least one element.
 pub fn hunks(old: &[u32], new: &[u32]) -> Vec<Hunk> {
     let mut found = Vec::new();
     compare(old, new, (0, 0), &mut found);
@@ -30,8 +30,8 @@ pub fn hunks(old: &[u32], new: &[u32]) -> Vec<Hunk> {
 /// Returns the differences between two texts, given as characters. `same` lists, in ascending order, pairs of an index
 /// in `old` and an index in `new` that the diff must treat as unchanged.
 ///
-/// Compares lines first, then words, then characters. Starting with lines keeps the parts that a person would consider
-/// unchanged. It also makes the cost for a long text depend on the number of lines.
+/// Compares lines first, then words, then characters. Because lines come first, the diff leaves alone the text that a
+/// person would consider unchanged. For the same reason, the cost for a long text depends on its number of lines.
 pub fn text_hunks(old: &[u32], new: &[u32], same: Vec<(usize, usize)>) -> Vec<Hunk> {
     let by_words = |hunk| {
         refine(old, new, hunk, |before, next| {
@@ -64,8 +64,8 @@ fn refine(old: &[u32], new: &[u32], hunk: Hunk, cuts: impl Fn(u32, u32) -> bool)
     found.map(|hunk| Hunk { old: whole(&old_ends, hunk.old), new: whole(&new_ends, hunk.new) }).collect()
 }
 
-/// Splits `text` into tokens. Returns the token boundaries, starting with `from`, and an id per token. Equal tokens get
-/// the same id.
+/// Splits `text` into tokens, starting at the index `from`. Returns the indexes of the token boundaries, of which
+/// `from` is the first, and an id for each token. Equal tokens get the same id.
 fn pieces<'a>(
     text: &'a [u32],
     from: usize,
@@ -115,7 +115,8 @@ fn compare(old: &[u32], new: &[u32], at: (usize, usize), found: &mut Vec<Hunk>) 
     }
 }
 
-/// Calls `gap`, in order, for each gap between the matched index `pairs`.
+/// Calls `gap`, in order, for each unmatched stretch of `old` and `new`. `pairs` lists the indexes at which an element
+/// of `old` matches an element of `new`.
 fn between(
     old: &[u32],
     new: &[u32],
@@ -140,8 +141,8 @@ fn follow(old: &[u32], new: &[u32]) -> Option<Vec<(usize, usize)>> {
         return Some(Vec::new());
     }
     let most = MAX_EDITS.min(MAX_STEPS / (old.len() + new.len())).min(old.len() + new.len());
-    // `reach` holds the furthest index in `old` reached on each diagonal of Myers' edit graph. Diagonal k is stored at
-    // index k + most + 1.
+    // `reach` holds the furthest index in `old` reached on each diagonal of Myers' edit graph. Diagonal numbers can be
+    // negative, so diagonal k is stored at `reach[middle + k]`.
     let middle = most + 1;
     let mut reach = vec![0_usize; 2 * middle + 1];
     let mut trace: Vec<Vec<usize>> = Vec::new();
@@ -215,9 +216,9 @@ fn anchors(old: &[u32], new: &[u32]) -> Vec<(usize, usize)> {
         .filter(|(_, element)| in_old.get(element).is_some_and(Option::is_some))
         .filter_map(|(at, element)| Some((at, (*in_new.get(element)?)?)))
         .collect();
-    // Find the longest subsequence of `pairs` whose indexes in `new` ascend (patience sorting). `lasts[n]` is the last
-    // pair of the best subsequence of length `n + 1`. The best subsequence is the one that ends at the lowest index in
-    // `new`. `before` holds each pair's predecessor in its subsequence.
+    // Find the longest subsequence of `pairs` whose indexes in `new` ascend (patience sorting). Of all subsequences of
+    // length `n + 1` found so far, take the one that ends at the lowest index in `new`: `lasts[n]` points to its last
+    // pair. `before` holds each pair's predecessor in its subsequence.
     let (mut lasts, mut before): (Vec<usize>, Vec<Option<usize>>) = (Vec::new(), Vec::new());
     for (index, (_, place)) in pairs.iter().enumerate() {
         let length = lasts.partition_point(|last| pairs[*last].1 < *place);
@@ -282,8 +283,8 @@ mod tests {
         fn text_hunks_turn_the_old_text_into_the_new(old in "[ab \n,é🌍]{0,40}", new in "[ab \n,é🌍]{0,40}") {
             let [old, new] = [old, new].map(|text| text.chars().map(u32::from).collect::<Vec<_>>());
             prop_assert_eq!(rebuilt(&old, &new, &text_hunks(&old, &new, Vec::new())), new.clone());
-            // Pass some equal characters as `same`. No hunk may touch these characters, even if another diff is
-            // possible.
+            // Diff again, and declare some of the characters that both texts share as unchanged (`same`). No hunk may
+            // touch these characters, even if another diff is possible.
             let same: Vec<_> = anchors(&old, &new).into_iter().step_by(2).collect();
             let hunks = text_hunks(&old, &new, same.clone());
             prop_assert_eq!(rebuilt(&old, &new, &hunks), new);
@@ -300,7 +301,7 @@ mod tests {
 
     #[test]
     fn diff_exceeding_the_maximum_edit_distance_still_matches_unique_elements() {
-        // Replace every other one of 8,000 elements, so that the edit distance exceeds `MAX_EDITS`.
+        // Replace every second element of 8,000, so that the edit distance exceeds `MAX_EDITS`.
         let old: Vec<u32> = (0..8_000).collect();
         let new: Vec<u32> = old.iter().map(|element| element + element % 2 * 10_000).collect();
         let hunks = hunks(&old, &new);

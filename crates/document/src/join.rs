@@ -8,9 +8,11 @@ use crate::guard;
 use crate::load::DocumentError;
 use crate::state_vector::encode_state_vector;
 
-/// Returns the part of `base` that a client with these clocks is missing, plus the whole delete set.
+/// Returns the content of the merged update `base` that a client with the state vector `client` lacks, plus the whole
+/// delete set.
 ///
-/// Does not build a document, and takes 0.2 ms for 25 KiB. A client with an empty state vector gets `base` unchanged.
+/// Works on the encoded update without building a Yjs document, and takes 0.2 ms for a `base` of 25 KiB. A client with
+/// an empty state vector gets `base` unchanged.
 pub fn diff(base: &[u8], client: &Clocks) -> Result<Bytes, DocumentError> {
     if client.values().all(|clock| *clock == 0) {
         return Ok(Bytes::copy_from_slice(base));

@@ -1,16 +1,16 @@
 //! Operations on encoded Yjs documents: validating updates, computing diffs, compacting and reading.
 //!
-//! This is the only crate that uses yrs. yrs parses client bytes recursively, allocates by declared counts and may
-//! panic on unusual input. A stack overflow or a failed allocation would take down every room in the process, so there
-//! are three safeguards:
+//! This is the only crate that uses yrs. yrs is not safe on untrusted bytes: it parses recursively, allocates as much
+//! as the counts in the input declare, and may panic. A stack overflow or a failed allocation would take down every
+//! room in the process, so there are three safeguards:
 //! - Our own iterative parser ([`admission`]) reads each update first.
-//! - Each element's position is checked against an index ([`places`]) before loading.
+//! - Before yrs loads a document, [`places`] checks each Yjs element's position and nesting depth.
 //! - Each call into yrs runs inside [`std::panic::catch_unwind`].
 //!
 //! This crate must not depend on storage, rooms, transport or tasks.
 //!
-//! Start with [`admission`], which defines a valid update. [`structure`] parses the format, and [`accept`](mod@accept)
-//! reduces an editor's update to its storable parts.
+//! Start with [`admission`], which defines a valid update. [`structure`] parses the update format.
+//! [`accept`](mod@accept) extracts the parts of an editor's update that the server can store.
 
 pub mod accept;
 pub mod admission;

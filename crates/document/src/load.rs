@@ -1,8 +1,9 @@
 //! Loads a stored document into yrs.
 //!
-//! Each transaction applies a few hundred updates, because one large transaction is slow. yrs merges consecutively
-//! typed text only on commit. Before the commit, every keystroke is its own block, and splitting any block shifts a
-//! long list of blocks in memory. A recorded editing trace of 260,000 edits takes 2.1 s in a single transaction.
+//! Each transaction applies only a few hundred updates, because one large transaction is slow. yrs merges consecutively
+//! typed text into one block only when a transaction commits. Until then, every keystroke is its own block, and
+//! splitting any block shifts a long list of blocks in memory. For example, loading a recording of 260,000 edits in a
+//! single transaction takes 2.1 s.
 //!
 //! As an exception, a document with subdocuments is loaded in a single transaction. If one transaction inserted a
 //! subdocument and a later one deleted it, garbage collection would leave a dangling reference in yrs.
@@ -25,7 +26,8 @@ use crate::stack;
 use crate::steps;
 use crate::structure::Bounds;
 
-/// Updates per transaction: enough to amortize the commit, but few enough to keep the block lists short.
+/// Number of updates that one yrs transaction applies: enough to amortize the cost of the commit, but few enough to
+/// keep yrs's lists of blocks short.
 const UPDATES_PER_TRANSACTION: usize = 512;
 
 /// The reason why stored bytes could not be loaded as a document.
@@ -120,9 +122,9 @@ impl Loaded {
         })
     }
 
-    /// Deletes every element, to break the reference cycles between the document and its subdocuments. yrs notifies the
-    /// subdocuments during the deleting transaction, and no element may be freed until yrs has finished. Garbage
-    /// collection therefore runs in a second transaction.
+    /// Deletes every element, to break the reference cycles between the document and its subdocuments. Garbage
+    /// collection runs afterwards, in a second transaction. No element may be freed in the first one, because yrs is
+    /// then still notifying the subdocuments of the deletion.
     fn break_subdocument_cycles(&self) -> Result<(), DocumentError> {
         let clocks = self.clocks()?;
         let ranges = clocks.into_iter().map(|(client, clock)| {
@@ -170,7 +172,7 @@ fn transact_on_current_stack<T>(doc: &Doc, work: impl FnOnce(&mut TransactionMut
     Ok(result)
 }
 
-/// A document's stored snapshot and later updates, each parsed once by this crate's own parser.
+/// A document's stored snapshot and later updates, together with what this crate's parser found in each of them.
 pub struct Pieces<'a> {
     /// The updates, corrected so that yrs can apply them safely.
     bytes: Vec<Cow<'a, [u8]>>,
@@ -180,7 +182,8 @@ pub struct Pieces<'a> {
 }
 
 impl<'a> Pieces<'a> {
-    /// Parses a document. Content nested deeper than [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is dropped.
+    /// Parses a stored document: its compacted state `base` and the later updates `tail`. Content nested deeper than
+    /// [`MAX_NESTED_TYPES`](crate::MAX_NESTED_TYPES) is dropped.
     pub fn read(base: Option<&'a [u8]>, tail: &'a [Bytes]) -> Result<Self, DocumentError> {
         let bytes: Vec<&[u8]> = base.into_iter().chain(tail.iter().map(Bytes::as_ref)).collect();
         let surveys = bytes.iter().map(|piece| survey(piece, Bounds::DOCUMENT));
@@ -192,7 +195,8 @@ impl<'a> Pieces<'a> {
         Ok(Self { bytes, surveys, levels: places.deepest() })
     }
 
-    /// Loads the document and calls `finish` before the last transaction commits.
+    /// Loads the document into yrs, in one or more transactions. Calls `finish` inside the last transaction, just
+    /// before it commits.
     pub fn load(&self, finish: impl FnOnce(&mut TransactionMut<'_>)) -> Result<Loaded, DocumentError> {
         self.load_for_editing(YjsClient(0), finish)
     }
@@ -208,7 +212,7 @@ impl<'a> Pieces<'a> {
             updates.extend(steps::decode(piece, survey)?);
         }
         let mut loaded = Loaded::empty(client);
-        // Reserve thread stack for more nesting levels than the document has now, because a later edit may add nested
+        // Reserve stack space for more nesting levels than the document has now, because a later edit may add nested
         // types.
         loaded.set_nesting_depth(self.levels + MAX_UPDATE_NESTING);
         let mut updates = updates.into_iter();

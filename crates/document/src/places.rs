@@ -1,4 +1,5 @@
-//! Indexes the parent type and nesting depth of every element in a document, and corrects inconsistent updates.
+//! Indexes the parent type and nesting depth of every element (Yjs item) in a document. Corrects updates that claim an
+//! impossible position for an element.
 //!
 //! An update refers to an element's neighbours and parent only by their clocks, and yrs trusts these references. A
 //! malicious update can therefore cause two problems:
@@ -7,8 +8,8 @@
 //!   parent type, and points to freed memory.
 //! - It can nest types very deeply, and yrs deletes, collects and prints nested types recursively.
 //!
-//! The clocks alone reveal neither problem, so this index tracks each element's position. An update with impossible
-//! positions is [`amended`] before yrs sees it:
+//! The clocks alone reveal neither problem, so this index tracks each element's position. If an update claims an
+//! impossible position, it is corrected before yrs sees it (see [`amended`]):
 //!
 //! | position claimed by the update | correction |
 //! |---|---|
@@ -44,10 +45,10 @@ pub const MAX_REPLICA_NESTING: usize = 256;
 /// Index that records which shared type contains each element of a document. Each new update is added to the index.
 #[derive(Debug)]
 pub struct Places {
-    /// Policy for elements that are nested too deeply.
+    /// Policy for Yjs content whose shared types are nested too deeply.
     depth: Depth,
     clients: BTreeMap<YjsClient, Elements>,
-    /// Nesting depth of each type, indexed by type number.
+    /// Nesting depth of each Yjs shared type, indexed by its `TypeNumber`.
     depths: Vec<u16>,
     roots: BTreeMap<Box<[u8]>, TypeNumber>,
 }
@@ -58,13 +59,14 @@ type TypeNumber = u32;
 enum Depth {
     /// Rejects an update that nests elements deeper than this limit.
     Limited(usize),
-    /// Garbage-collects elements that are nested too deeply, and records their clocks.
+    /// Accepts the update, but garbage-collects the elements that are nested too deeply. Holds the clock ranges of
+    /// those elements.
     Cut(Vec<AddedClocks>),
 }
 
-/// Placeholder parent types, used when a single update is indexed without the rest of its document. An element that the
-/// update refers to but does not contain is assumed to be in `ELSEWHERE`. The children of that element are assumed to
-/// be in `INSIDE_ELSEWHERE`.
+/// Placeholder parent types, used when a single update is indexed without the rest of its document. If the update
+/// refers to an element that it does not contain, `ELSEWHERE` stands for that element's unknown parent type.
+/// `INSIDE_ELSEWHERE` stands for the parent type of that element's children.
 const ELSEWHERE: TypeNumber = 0;
 const INSIDE_ELSEWHERE: TypeNumber = 1;
 
@@ -73,11 +75,12 @@ const INSIDE_ELSEWHERE: TypeNumber = 1;
 enum Container {
     /// The element is garbage-collected and has no parent.
     Gone,
-    /// The element is a list item of the type `of`, or a map entry if `keyed` is true.
+    /// The element is inside the shared type with the number `of`. It is a map entry if `keyed` is true, and a list
+    /// item otherwise.
     In { of: TypeNumber, keyed: bool },
 }
 
-/// All elements of one client from clock 0 on.
+/// Records the parents of all elements that one Yjs client has created, from clock 0 up to `end`.
 #[derive(Debug, Default)]
 struct Elements {
     runs: Vec<Run>,
@@ -90,8 +93,8 @@ struct Elements {
 struct Run {
     from: u64,
     container: Container,
-    /// Set if the elements are shared types, which this index identifies by number. Holds the number of the first type;
-    /// the following types have consecutive numbers.
+    /// Set if these elements are Yjs shared types, such as maps or arrays. The index gives each shared type a number.
+    /// This is the number of the first element, and the following elements have consecutive numbers.
     types: Option<TypeNumber>,
 }
 
@@ -125,20 +128,22 @@ impl Places {
         self.depths.iter().copied().max().map_or(0, usize::from)
     }
 
-    /// Adds the elements of an update to the index, and returns the update in a form that yrs can apply safely. Changes
-    /// only the elements whose parent or neighbours are impossible.
+    /// Records where each element of an update belongs in the document, and returns the update in a form that yrs can
+    /// apply safely. That form differs from the original only in elements that name an invalid parent or invalid
+    /// neighbours.
     ///
     /// # Errors
     ///
     /// Returns [`UpdateError::TypeNesting`] if the update nests types too deeply. After this error, some of the
-    /// update's elements remain in the index. Remove them with [`forget`](Self::forget).
+    /// update's elements remain in the index, and the caller must remove them with [`forget`](Self::forget).
     pub fn add<'a>(&mut self, update: &'a [u8], survey: &Survey) -> Result<Cow<'a, [u8]>, UpdateError> {
         let mut amended = Amended::default();
         visit_blocks_in_causal_order(update, survey, |block| self.add_block(update, block, &mut amended))?;
         Ok(amended.finish(update, survey))
     }
 
-    /// Returns the clock up to which this index contains the client's elements.
+    /// Returns the clock just after the last element of the Yjs client that this index contains, or 0 for an unknown
+    /// client.
     pub fn end(&self, client: YjsClient) -> u64 {
         self.clients.get(&client).map_or(0, |elements| elements.end)
     }
@@ -183,13 +188,14 @@ impl Places {
         Ok(())
     }
 
-    /// Determines which shared type contains the block's elements. Also returns how the block must be corrected so that
+    /// Determines which shared type contains the block's elements. Also returns the change that the block needs so that
     /// yrs inserts the elements into that type.
     fn settle(&mut self, update: &[u8], block: &Block, known: u64) -> (Container, Correction) {
         let goes_on = block.clock < known;
         let place = match block.place {
             // The document may already have the first elements of the block. In that case the remaining elements go
-            // after the client's last known element, and the parent that the block names is ignored.
+            // after the last element that the document has from this Yjs client. The parent that the block names is
+            // ignored.
             Place::Root { .. } | Place::Inside { .. } if goes_on => Place::Beside { left: None, right: None },
             place => place,
         };
@@ -229,7 +235,7 @@ impl Places {
         number
     }
 
-    /// If the element is a shared type, assigns it the next free `TypeNumber` and returns that number.
+    /// If `content` is a Yjs shared type, assigns it the next free `TypeNumber` and returns that number.
     fn number(&mut self, container: Container, content: Content) -> Option<TypeNumber> {
         let Container::In { of, .. } = container else { return None };
         (content == Content::Type).then(|| {

@@ -116,7 +116,7 @@ impl Restorer<'_, '_, '_> {
         }
     }
 
-    /// Restores the entries of a map or the attributes of an XML node.
+    /// Changes the entries of `present`, a map or the attributes of an XML node, to match the earlier version `wanted`.
     fn entries(&mut self, present: &MapRef, wanted: &MapRef) {
         let gone = present.keys(self.txn).filter(|key| !wanted.contains_key(self.past, key));
         for key in gone.map(str::to_owned).collect::<Vec<_>>() {
@@ -191,8 +191,8 @@ impl Restorer<'_, '_, '_> {
     }
 }
 
-/// True if the shared type must be restored as a text. This includes any type that contains characters or formatting,
-/// because yrs cannot iterate over that type as an array.
+/// True if the shared type must be restored as a text. Besides the text types, this is true for any type that contains
+/// characters or formatting, because yrs cannot iterate over such a type as an array.
 fn is_text(branch: BranchPtr, txn: &impl ReadTxn) -> bool {
     match branch.type_ref() {
         TypeRef::Text | TypeRef::XmlText => true,
@@ -219,7 +219,7 @@ fn branch(value: &Out) -> Option<BranchPtr> {
     }
 }
 
-/// Returns a copy of a primitive value, or an empty shared type of the same kind.
+/// If `value` is a shared type, returns an empty shared type of the same kind. If it is a plain value, returns a copy.
 fn emptied(value: &Out) -> In {
     match value {
         Out::Any(any) => In::Any(any.clone()),
@@ -237,9 +237,9 @@ fn emptied(value: &Out) -> In {
 
 /// Assigns numbers to the elements of two document states for diffing. Matching elements get the same number.
 ///
-/// A shared type that exists in both states is matched by its Yjs id. Any other shared type is matched by content.
-/// Matching by content matters after an earlier restore, which reinserts a deleted type as a copy with a new id.
-/// Matching by id alone would replace that copy again.
+/// A Yjs shared type that exists in both states is matched by its id. Any other shared type is matched by content.
+/// Matching by content matters if an earlier restore has brought back a deleted type, because the restored copy has a
+/// new id. If only ids were matched, each further restore would delete that copy and insert another.
 struct Names {
     in_both: HashSet<BranchID>,
     numbers: HashMap<Name, u32>,

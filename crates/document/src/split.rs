@@ -14,8 +14,9 @@ use crate::order::visit_blocks_in_causal_order;
 use crate::structure::Bounds;
 use part::{Parts, Sizes};
 
-/// Splits `update` into parts of at most `max_bytes` (capped at the maximum update size), in the order in which to
-/// apply them. An update within the limits is returned without copying. An empty update may give no parts.
+/// Splits `update` into parts, and returns them in the order in which they must be applied. A part has at most
+/// `max_bytes`, and never exceeds the maximum size of an update. An update that needs no splitting is returned without
+/// copying. For an empty update, the result may be empty.
 ///
 /// Accepts input up to the maximum document size and takes nearly linear time. Blocks are copied unchanged. Only a
 /// block too large for any part is split, between two characters or values, as Yjs would split it.
@@ -24,15 +25,15 @@ use part::{Parts, Sizes};
 ///
 /// - The parsing errors of [`admit`](crate::admit).
 /// - [`UpdateError::TooManyElements`] if the update has implausibly many blocks.
-/// - [`UpdateError::TooLarge`] with the document limit if the update is larger than a document may be.
-/// - [`UpdateError::TooLarge`] with the part limit if a single value, embed, format, binary or name does not fit in a
-///   part. [`accept`](crate::accept()) omits such an element instead.
+/// - [`UpdateError::TooLarge`] if the update exceeds the maximum document size. The error reports that limit.
+/// - [`UpdateError::TooLarge`] if a single value, embed, format, binary or name exceeds the maximum size of a part. The
+///   error reports that limit. [`accept`](crate::accept()) omits such an element instead.
 pub fn split(update: &Bytes, max_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_with_size_limits(update, Sizes { usual: max_bytes, largest: max_bytes })
 }
 
 /// Like [`split`], but accepts an element that is larger than `usual_bytes` and cannot be split, such as a picture.
-/// That element gets a part of its own, which may be as large as the maximum update size.
+/// That element goes alone into one of the resulting updates, which may be as large as the maximum update size.
 pub fn split_allowing_large_elements(update: &Bytes, usual_bytes: usize) -> Result<Vec<Bytes>, UpdateError> {
     split_with_size_limits(update, Sizes { usual: usual_bytes, largest: MAX_UPDATE_BYTES })
 }

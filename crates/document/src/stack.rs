@@ -8,11 +8,11 @@ use crate::places::MAX_NESTED_TYPES;
 
 /// Nesting depth that fits on a normal thread stack.
 const LEVELS_ON_THREAD_STACK: usize = 256;
-/// Maximum stack use per nesting level, measured in an unoptimized build. A test checks it with a document of maximum
-/// depth.
+/// Maximum stack use per nesting level of a document, measured in an unoptimized build. A test checks that this value
+/// suffices for a document of maximum depth.
 const LEVEL_BYTES: usize = 4 << 10;
 const STACK_BYTES: usize = MAX_NESTED_TYPES * LEVEL_BYTES;
-/// Additional stack for the caller's own frames.
+/// Stack space for the caller's own stack frames, in addition to the `STACK_BYTES` that the deepest document needs.
 const AROUND_BYTES: usize = 256 << 10;
 
 /// Runs `work` on a stack large enough for the deepest document. Use it to print or drop a document's JSON, because

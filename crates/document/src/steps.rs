@@ -1,10 +1,10 @@
 //! Splits an update with many Yjs clients into single-client updates before yrs applies it.
 //!
-//! yrs reads each client's blocks in encoded order, and sets aside blocks whose dependencies it has not read yet. While
-//! resolving these blocks, yrs recurses once for each client that has no blocks left. An update with 10,000 clients
-//! that depend on each other overflows a 0.5 MiB stack. To avoid the recursion, this crate's parser sorts the blocks
-//! into causal order, and this module cuts the update into smaller updates in that order. Every block then reaches yrs
-//! after its dependencies.
+//! yrs reads each client's blocks in encoded order, and sets aside blocks whose dependencies it has not read yet. When
+//! yrs later applies these blocks, it recurses one level deeper each time it finishes a client. An update with 10,000
+//! clients that depend on each other overflows a 0.5 MiB stack. To avoid the recursion, this crate's parser sorts the
+//! blocks into causal order, and this module cuts the update into smaller updates in that order. Every block then
+//! reaches yrs after its dependencies.
 
 use conclave_types::{AddedClocks, YjsClient};
 use yrs::Update;
@@ -17,7 +17,8 @@ use crate::load::DocumentError;
 use crate::state_vector::write_varint;
 use crate::structure::{self, Block, Bounds, Visitor};
 
-/// Maximum number of clients in an update that is passed to yrs without being split. Bounds the recursion depth in yrs.
+/// Maximum number of Yjs clients in an update that is passed to yrs in one piece. An update with more clients is split
+/// first, to bound the recursion depth in yrs.
 const MAX_CLIENTS_AT_ONCE: usize = 64;
 
 /// Decodes an update into one or more yrs updates, which must be applied in order.

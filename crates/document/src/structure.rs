@@ -37,9 +37,9 @@ pub struct Bounds {
     elements: usize,
 }
 
-/// Maximum number of blocks and deleted ranges in a large update that must be split into several updates. While
-/// splitting, each block or range takes ten times its encoded size in memory. Real offline edits stay far below the
-/// limit: a recorded trace of 260,000 edits has 12,000 blocks and ranges.
+/// Maximum total number of Yjs blocks and deleted ranges in an editor's update, before the update is split into smaller
+/// ones. During the split, each block or range takes ten times its encoded size in memory. Real offline edits stay far
+/// below the limit: a recorded trace of 260,000 edits has 12,000 blocks and ranges.
 const MAX_MESSAGE_ELEMENTS: usize = 1 << 20;
 
 impl Bounds {
@@ -74,16 +74,17 @@ pub struct Id {
     pub clock: u64,
 }
 
-/// The position of a block, as its update encodes it.
+/// The position of a Yjs block in the document, as encoded in the update that contains the block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     /// The block is garbage-collected and has no position.
     Gone,
     /// The parent is a root type. `name` is the byte range of its name in the update; `keyed` is true for a map entry.
     Root { name: (usize, usize), keyed: bool },
-    /// The parent is the nested type `parent`. `keyed` is true for a map entry.
+    /// The block's parent is the nested type with the id `parent`. `keyed` is true if the block is a map entry.
     Inside { parent: Id, keyed: bool },
-    /// The block lies between the elements `left` and `right`, and has the same parent as they do.
+    /// The block was inserted between the elements `left` and `right` (its Yjs origins), and has the same parent as
+    /// they do.
     Beside { left: Option<Id>, right: Option<Id> },
 }
 
@@ -99,7 +100,7 @@ impl Place {
     }
 }
 
-/// Consecutive clocks of one client that were inserted together.
+/// A Yjs block: elements that one client inserted together, and that therefore have consecutive clocks.
 #[derive(Debug, Clone, Copy)]
 pub struct Block {
     pub client: YjsClient,
@@ -111,7 +112,7 @@ pub struct Block {
     pub bytes: (usize, usize),
 }
 
-/// The kind of a block's content, as far as it affects other blocks.
+/// The kind of a Yjs block's content. Only the kinds that matter to other blocks are told apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Content {
     /// A shared type, which can contain other elements.
@@ -133,7 +134,7 @@ pub trait Visitor {
     fn hole(&mut self, client: YjsClient, _from: u64, _to: u64) -> Result<(), UpdateError> {
         Err(UpdateError::Hole { client })
     }
-    /// Called after the last block of a client.
+    /// Called after the last block of the Yjs client `client`, whose blocks cover the clocks `from..to`.
     fn section(&mut self, client: YjsClient, from: u64, to: u64);
     /// Called after all blocks. The delete set starts at byte offset `at`.
     fn deletions(&mut self, _at: usize) {}
@@ -189,7 +190,8 @@ pub fn moved(update: &[u8], block: &Block, left: Id, right: Option<Id>) -> Resul
     Ok(bytes)
 }
 
-/// Re-encodes a block as deleted content, keeping its position and clocks.
+/// Re-encodes a Yjs block with its content garbage-collected. The block keeps its position in the document and its
+/// clocks.
 pub fn collected(update: &[u8], block: &Block) -> Result<Vec<u8>, UpdateError> {
     let begin = block.bytes.0;
     let mut cursor = Cursor::at(update, begin);
@@ -247,7 +249,8 @@ fn section(cursor: &mut Cursor<'_>, bounds: &mut Bounds, visitor: &mut impl Visi
     Ok(())
 }
 
-/// Bits of a block's info byte: the content kind, and flags for the position fields that follow.
+/// Masks for the info byte that begins a Yjs block. The low five bits give the kind of content. The other three say
+/// whether a map key, a right origin and a left origin are present.
 const CONTENT_BITS: u8 = 0b0001_1111;
 const HAS_KEY: u8 = 0b0010_0000;
 const HAS_RIGHT: u8 = 0b0100_0000;

@@ -1,11 +1,11 @@
-//! Represents a text as UTF-16 code units, with one unit per embed, to validate edit positions.
+//! Represents a text as UTF-16 code units, in order to validate edit positions. An embedded object counts as one unit.
 //!
-//! yrs and Yjs allow an edit to split a surrogate pair, which destroys the character.
+//! The validation is needed because yrs and Yjs allow an edit to split a surrogate pair, which destroys the character.
 
 use yrs::types::text::YChange;
 use yrs::{Any, Out, ReadTxn, Text, TextRef};
 
-/// Placeholder for an embed. Any code unit that is not a surrogate would work.
+/// Placeholder for an object that is embedded in a Yjs text. Any UTF-16 code unit that is not a surrogate would work.
 const EMBEDDED: u16 = 0xfffc;
 
 pub struct Units(Vec<u16>);
@@ -30,7 +30,7 @@ impl Units {
         self.0.get(at as usize).is_some_and(|unit| (0xdc00..0xe000).contains(unit))
     }
 
-    /// Applies an edit, which must be within the text.
+    /// Replaces `delete` UTF-16 code units at position `at` with `insert`. The replaced range must lie within the text.
     pub fn replace(&mut self, at: u32, delete: u32, insert: &str) {
         self.0.splice(at as usize..(at + delete) as usize, insert.encode_utf16());
     }

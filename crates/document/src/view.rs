@@ -1,7 +1,8 @@
 //! Renders a document as JSON, for users and tools without a Yjs library.
 //!
-//! Updates do not record the kind of a root type, so it is inferred from the content ([`root`]). Nested types do record
-//! their kind. The recursion is bounded by `MAX_NESTED_TYPES` for shared types and by `MAX_UPDATE_NESTING` for values.
+//! Updates do not record the kind of a root type (such as map, array or text), so it is inferred from the content
+//! ([`root`]). Nested types do record their kind. Rendering is recursive, and its depth is bounded by
+//! `MAX_NESTED_TYPES` for shared types and by `MAX_UPDATE_NESTING` for values.
 
 pub mod number;
 
@@ -21,11 +22,11 @@ use crate::load::{DocumentError, Pieces};
 
 /// Returns the document as a JSON object with one entry per root type.
 ///
-/// A map becomes an object, an array an array, and text and XML become strings. A root type with both keys and elements
-/// becomes `{"attributes": …, "children": …}`. Embeds in text are omitted. Bytes become base64, a subdocument becomes
-/// `{"guid": …}`, and `undefined` and non-finite numbers become null.
+/// A map becomes an object, an array stays an array, and text and XML become strings. A root type that has both map
+/// entries and list elements becomes `{"attributes": …, "children": …}`. Embeds in text are omitted. Bytes become
+/// base64, and a subdocument becomes `{"guid": …}`. Non-finite numbers and `undefined` become null.
 ///
-/// An emptied root type is `{}` if it was a map, and `[]` otherwise.
+/// A root type whose content has all been deleted becomes `{}` if it was a map, and `[]` otherwise.
 pub fn to_json(base: Option<&[u8]>, tail: &[Bytes]) -> Result<Value, DocumentError> {
     let loaded = Pieces::read(base, tail)?.load(|_| ())?;
     let mut object = loaded.read(|txn| {
@@ -47,8 +48,8 @@ fn is_empty_array(value: &Value) -> bool {
     value.as_array().is_some_and(Vec::is_empty)
 }
 
-/// Renders a root type and infers its kind from its content: keys mean a map, strings a text, XML nodes XML, and
-/// anything else an array.
+/// Renders a root type as JSON, and infers its kind from its content. A root type with keys is a map, one with strings
+/// is a text, and one with XML nodes is XML. Any other is an array.
 pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let map = MapRef::from(branch);
     if map.len(txn) == 0 {
@@ -66,8 +67,8 @@ pub fn root(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
 
 fn sequence(branch: BranchPtr, txn: &impl ReadTxn) -> Value {
     let text = TextRef::from(branch);
-    // Find out what the shared type contains by reading it as a text with `diff`. For an array without characters,
-    // `diff` returns only nested types and embeds.
+    // Read the shared type as a text with `diff`, to find out whether it holds text, XML or array elements. If the type
+    // is an array, it has no characters, so `diff` returns only nested types and embeds.
     let pieces = text.diff(txn, YChange::identity);
     if pieces.iter().any(|piece| is_text(&piece.insert)) {
         Value::String(text.get_string(txn))
@@ -103,13 +104,13 @@ pub fn value(out: Out, txn: &impl ReadTxn) -> Value {
     }
 }
 
-/// Renders a nested array as JSON. An array that contains text is rendered as a string, although no real editor writes
-/// text into an array. Iterating over such an array is unsafe: yrs loops forever if the text has a surrogate pair.
+/// Renders a nested array as JSON. No real editor writes text directly into an array, but an update can. Such an array
+/// is rendered as a string instead of being iterated, because yrs loops forever if the text has a surrogate pair.
 fn nested_array_to_json(elements: &ArrayRef, txn: &impl ReadTxn) -> Value {
     sequence(BranchPtr::from(elements.as_ref()), txn)
 }
 
-/// True if a nested array is rendered as a JSON array, that is, if it contains no text or XML.
+/// True if a nested Yjs array contains no text or XML. Only such an array is rendered as a JSON array.
 pub fn array_has_no_text_or_xml(elements: &ArrayRef, txn: &impl ReadTxn) -> bool {
     let pieces = TextRef::from(BranchPtr::from(elements.as_ref())).diff(txn, YChange::identity);
     !pieces.iter().any(|piece| is_text(&piece.insert) || is_xml(&piece.insert))

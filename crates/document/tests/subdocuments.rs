@@ -29,7 +29,8 @@ fn a_document_that_holds_a_subdocument_is_freed() {
         compact(None, tail, &clocks).expect("compacts");
         Replica::new(YjsClient(1)).apply(&update).expect("applies");
     }
-    // The loop loaded 200 documents with at least 1 MiB of text each, so a leak would add far more than 40 MiB.
+    // Each of the 50 iterations loaded the document, with its 1 MiB of text, several times. A leak would add far more
+    // than 40 MiB.
     assert!(resident() < before + (40 << 20), "{before} bytes became {}", resident());
 }
 

@@ -17,8 +17,8 @@ const SLOW_POINT: &str = "CONCLAVE_SLOW_POINT";
 /// continue past the crash point in the meantime.
 const STOPS_WITHIN: Duration = Duration::from_millis(200);
 
-/// The crash point that `CONCLAVE_CRASH_POINT` names, and how many more times the process must reach the point before
-/// it stops.
+/// The point in the code at which `CONCLAVE_CRASH_POINT` asks the process to crash. Also counts how many more times the
+/// process must reach that point before it crashes.
 struct Wanted {
     point: Option<Point>,
     left: AtomicU64,
@@ -35,7 +35,7 @@ static WANTED: LazyLock<Wanted> = LazyLock::new(|| {
     }
 });
 
-/// A point at which threads are delayed while the file `switch` exists.
+/// An injected delay: a thread that reaches `point` sleeps for `time`, as long as the file `switch` exists.
 struct Slow {
     point: Point,
     time: Duration,
@@ -64,7 +64,8 @@ static PLANTED: LazyLock<Option<Bug>> = LazyLock::new(|| {
     bug
 });
 
-/// Stops the process or delays the thread if an environment variable selects this point.
+/// Reports that the code has reached the fault injection point `point`. If an environment variable selects that point,
+/// pauses the process with SIGSTOP or delays the thread.
 pub fn reached(point: Point) {
     if let Some(slow) = SLOW.as_ref().filter(|slow| slow.point == point && slow.switch.exists()) {
         wait(slow.time);

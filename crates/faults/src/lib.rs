@@ -1,9 +1,9 @@
 //! Fault injection for test builds: crash points and deliberately planted bugs.
 //!
 //! A [`Point`] is a place in the code where a crash is worth testing. A [`Bug`] is a deliberate mistake that the test
-//! suites must catch, to prove that they work. Both need the feature `inject` and are enabled by environment variables;
-//! in production they are empty functions. This crate only names the points, and must not depend on the code that
-//! contains them.
+//! suites must catch, to prove that the suites can find bugs. Points and bugs need the feature `inject`, and are
+//! enabled by environment variables. In a production build, the functions that trigger them are empty. This crate only
+//! names the points, and must not depend on the code that contains them.
 //!
 //! - `CONCLAVE_CRASH_POINT=log-written` stops the process (SIGSTOP) the first time it reaches that point,
 //!   `log-written:7` the seventh time. The test then kills the process or simulates a power cut.
@@ -16,7 +16,7 @@
 /// Environment variable that names the deliberate bug to enable.
 pub const PLANTED_BUG: &str = "CONCLAVE_PLANTED_BUG";
 
-/// A place in the code at which a test can stop the process.
+/// A place in the code at which a test can pause the process, in order to simulate a crash there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
     /// A batch of Raft log entries is written but not yet synced to disk.
@@ -42,7 +42,8 @@ pub enum Point {
     CompactionSwap,
     /// The result of merging a Yjs document's updates has just replaced those updates in the store.
     CompactionSwapped,
-    /// A damaged store is marked unusable in the identity file, but its replacement does not exist yet.
+    /// The host has marked its damaged store as unusable in the data folder's identity file, but has not created a new
+    /// store yet.
     StoreCondemned,
 }
 
@@ -134,7 +135,8 @@ pub use injected::{announce, planted, reached};
 #[inline(always)]
 pub fn reached(_point: Point) {}
 
-/// True if an environment variable enables this deliberate bug. Always false in this build.
+/// Always returns false, because this build lacks the `inject` feature. With that feature, returns true if an
+/// environment variable enables this deliberate bug.
 #[cfg(not(feature = "inject"))]
 #[inline(always)]
 pub fn planted(_bug: Bug) -> bool {

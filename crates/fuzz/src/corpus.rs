@@ -1,8 +1,8 @@
 //! Seed inputs for mutation: updates from real editors, and inputs that have crashed yrs before.
 //!
-//! Typing updates come from a recorded trace if `CONCLAVE_TRACES` names the trace folder, otherwise from a seeded
-//! generator. Rich documents (nested types, XML, formats, embeds, subdocuments, four concurrent authors) come from yrs
-//! sessions recorded in `corpus/sessions.txt`.
+//! Updates that insert and delete plain text come from a recorded editing session if `CONCLAVE_TRACES` names the folder
+//! of recordings. Otherwise they come from a seeded generator. Rich documents come from yrs sessions recorded in
+//! `corpus/sessions.txt`. They have nested types, XML, formats, embeds, subdocuments and four concurrent authors.
 
 use std::fs::File;
 use std::path::PathBuf;

@@ -23,7 +23,7 @@ pub struct World {
 }
 
 impl World {
-    /// Generates an update by up to two clients, which may depend on any earlier update.
+    /// Generates an update with blocks from up to two Yjs clients. The update may depend on any earlier update.
     pub fn update(&mut self, random: &mut Random) -> Bytes {
         let mut clients = vec![random.pick(&CLIENTS)];
         let second = random.pick(&CLIENTS);
@@ -130,7 +130,7 @@ impl World {
             return Some(random.pick(&self.types));
         }
         let (client, clock) = self.clocks.iter().nth(random.below(self.clocks.len()))?;
-        // Prefer recent elements, as typing does.
+        // Prefer recently inserted elements, because real typing mostly continues next to them.
         let back = if random.once_in(3) { random.below(*clock as usize) } else { random.below(3) } as u64;
         Some((*client, clock.checked_sub(1 + back)?))
     }

@@ -1,4 +1,4 @@
-//! A fuzz input: a list of byte strings. Most targets read only the first, some read the whole sequence.
+//! A fuzz input: a list of byte strings. Most fuzz targets read only the first string, and some read all of them.
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,12 +13,12 @@ impl Input {
         Self { parts: vec![bytes.into()] }
     }
 
-    /// Returns the first part, or an empty slice if there is none.
+    /// Returns the first of the input's byte strings, or an empty slice if there is none.
     pub fn first(&self) -> &[u8] {
         self.parts.first().map_or(&[], |part| part)
     }
 
-    /// Formats each part in hex, followed by a dash.
+    /// Formats the input as text: each of its byte strings in hex, with a dash after each.
     pub fn to_hex(&self) -> String {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut text = String::with_capacity(self.parts.iter().map(|part| 2 * part.len() + 1).sum());
@@ -32,14 +32,16 @@ impl Input {
         text
     }
 
-    /// Reads what [`to_hex`](Self::to_hex) wrote; the last dash may be missing.
+    /// Parses the output of [`to_hex`](Self::to_hex): each byte string in hex, followed by a dash. The last dash may be
+    /// missing.
     pub fn from_hex(text: &str) -> Result<Self> {
         let text = text.strip_suffix('-').unwrap_or(text);
         let parts = text.split('-').map(bytes_from_hex).collect::<Result<Vec<Bytes>>>()?;
         Ok(Self { parts })
     }
 
-    /// Encodes the input for the file in which a worker records its current input.
+    /// Encodes this input into `bytes`, in the format of the file in which a fuzz worker saves the input that it is
+    /// running.
     pub fn encode(&self, bytes: &mut Vec<u8>) {
         bytes.clear();
         bytes.extend((self.parts.len() as u64).to_le_bytes());
@@ -49,7 +51,8 @@ impl Input {
         }
     }
 
-    /// Decodes the output of [`encode`](Self::encode), ignoring trailing bytes left by an earlier input.
+    /// Decodes the output of [`encode`](Self::encode). Ignores trailing bytes, which remain when an input overwrites a
+    /// longer one.
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let parts = take_little_endian_u64(&mut bytes)?;
         let mut input = Self::default();

@@ -1,10 +1,10 @@
 //! A fuzzer for Conclave's parsers. Every malformed input must be either rejected or accepted without harm.
 //!
-//! [`target`] defines the fuzz targets and their invariants: updates, whole documents, state vectors, y-protocols
-//! messages, the editor side of a session, session frames, and log entries. The inputs are recorded ([`corpus`]),
-//! generated ([`grammar`]), or mutated from either kind ([`mutate`]). One random seed determines all inputs. A process
-//! cannot catch its own stack overflow or out-of-memory error. The inputs therefore run in a [`worker`] process, and a
-//! [`supervisor`] reports which input crashed the worker.
+//! [`target`] defines the fuzz targets and their invariants. The targets cover updates, whole documents, state vectors,
+//! y-protocols messages, the editor side of a session, session frames, and log entries. An input is recorded
+//! ([`corpus`]), generated ([`grammar`]), or a mutation of a recorded or generated input ([`mutate`]). One random seed
+//! determines all inputs. A process cannot catch its own stack overflow or out-of-memory error. The inputs therefore
+//! run in a [`worker`] process, and a [`supervisor`] reports which input crashed the worker.
 //!
 //! This fuzzer is a few hundred lines and has no coverage guidance; it keeps mutating inputs that passed all checks. We
 //! use no fuzzing crate, for these reasons:

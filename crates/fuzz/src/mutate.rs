@@ -1,4 +1,5 @@
-//! Mutates an input: changes bytes or numbers, splices in a piece of another input, or reorders the parts.
+//! Mutates a fuzz input, which is a list of byte strings. A mutation changes bytes or numbers, splices in a piece of
+//! another input, or reorders the byte strings.
 
 use std::ops::Range;
 
@@ -7,7 +8,8 @@ use bytes::Bytes;
 use crate::input::Input;
 use crate::random::Random;
 
-/// Size limits for mutated inputs. Seed inputs may be larger.
+/// Limits on a mutated input: its number of parts, and the size of each part. The initial inputs, from which mutation
+/// starts, may be larger.
 const MAX_PARTS: usize = 48;
 const MAX_PART_BYTES: usize = 32 << 10;
 
@@ -105,7 +107,7 @@ fn change(bytes: &mut Vec<u8>, donor: &[u8], random: &mut Random) {
     }
 }
 
-/// Returns a random range, usually a short one.
+/// Returns a random range within `0..len`, usually a short one.
 fn range(len: usize, random: &mut Random) -> Range<usize> {
     let from = random.below(len + 1);
     let most = if random.once_in(4) { len - from } else { (len - from).min(16) };

@@ -4,10 +4,11 @@ use std::fmt::Write;
 
 use crate::supervisor::{Finding, Tally};
 
-/// Maximum hex digits of an input in a report. The full input is printed when it is found.
+/// Maximum number of hex digits with which the report shows a failing input. The fuzzer prints the full input at the
+/// moment when it finds the failure.
 const MAX_HEX: usize = 2_000;
 
-/// The table and the findings as Markdown.
+/// Formats a fuzzing run as Markdown: a table with one row per fuzz target, followed by the failures that were found.
 pub fn markdown(seed: u64, tallies: &[Tally]) -> String {
     let findings: Vec<&Finding> = tallies.iter().flat_map(|tally| &tally.findings).collect();
     let inputs: u64 = tallies.iter().map(|tally| tally.progress.inputs).sum();

@@ -26,7 +26,7 @@ pub struct Plan {
     /// Folder for the run's files.
     pub folder: PathBuf,
     pub seed: u64,
-    /// Length of the run for each target.
+    /// Number of inputs, or time, for which each fuzz target runs.
     pub length: Length,
     /// A worker that prints nothing for this long counts as hung.
     pub patience: Duration,
@@ -84,7 +84,8 @@ impl Tally {
 /// The input that a worker was running when it failed, and the reason.
 type Crash = (Option<Input>, String);
 
-/// Runs one worker. Returns its progress, and its failure if it ended early.
+/// Runs one fuzzing worker process. Returns the progress that the worker made and, if the worker ended early, a
+/// description of the failure.
 fn run_one_worker(plan: &Plan, target: &str, seed: u64, length: Length) -> Result<(Progress, Option<Crash>)> {
     let current = plan.folder.join(format!("{target}.input"));
     let words = plan.folder.join(format!("{target}.stderr"));

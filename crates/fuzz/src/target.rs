@@ -34,7 +34,7 @@ pub trait Target {
     fn run(&self, input: &Input) -> Outcome;
 }
 
-/// Names of all targets, in report order.
+/// Names of all fuzz targets, in the order in which the report lists them.
 pub const NAMES: [&str; 7] = ["update", "document", "vector", "message", "editor", "frame", "log"];
 
 /// Returns the target with this name, if there is one.

@@ -1,9 +1,9 @@
 //! Runs the inputs of one target in a separate process, because any input may crash the process.
 //!
 //! The worker writes each input to a file before running it, so that the supervisor knows which input caused a crash.
-//! The worker limits its memory to more than any legitimate input needs. The worker's stack is a quarter of the size of
-//! a server thread's stack. An input that causes a huge allocation or deep recursion exceeds these limits and crashes
-//! the process.
+//! The worker runs with a memory limit that is high enough for every legitimate input. Its stack is a quarter of the
+//! size of a server thread's stack. An input that causes a huge allocation or deep recursion exceeds these limits and
+//! crashes the process.
 
 use std::fmt;
 use std::fs::File;
@@ -26,8 +26,8 @@ use crate::mutate::mutate;
 use crate::random::Random;
 use crate::target::{self, Outcome, Target};
 
-/// Memory limit of a worker process. yrs is known to allocate 264 MB for a certain six-byte state vector, and the limit
-/// is low enough to detect that allocation.
+/// Memory limit of a worker process. yrs is known to allocate 264 MB for a certain six-byte state vector. The limit is
+/// low enough that a worker exceeds it with such an allocation.
 const MAX_ADDRESS_SPACE_BYTES: u64 = 256 << 20;
 const STACK_BYTES: usize = 512 << 10;
 /// Interval between progress reports.
@@ -55,8 +55,8 @@ pub enum Length {
 }
 
 impl Length {
-    /// Returns the number of inputs or the time that remains of the run, after `inputs` inputs have run for the
-    /// duration `took`.
+    /// Returns the run's remaining length, after `inputs` inputs have run and have taken the time `took`. The length is
+    /// either a number of inputs or a duration, like `self`.
     pub fn after(self, inputs: u64, took: Duration) -> Self {
         match self {
             Self::Inputs(all) => Self::Inputs(all.saturating_sub(inputs)),

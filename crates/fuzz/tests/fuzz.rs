@@ -7,8 +7,8 @@ use conclave_fuzz::supervisor::{self, Plan, Tally};
 use conclave_fuzz::worker::Length;
 use conclave_fuzz::{report, target};
 
-/// Number of inputs per target in a normal test run; each target takes a few seconds. Every run on every machine uses
-/// the same inputs, so a new failure means that the code has changed.
+/// Number of inputs for each fuzz target in a normal test run; each target takes a few seconds. Every run on every
+/// machine uses the same inputs, so a new failure is caused by a code change and not by chance.
 const INPUTS: [(&str, u64); 7] = [
     ("update", 2_000),
     ("document", 300),

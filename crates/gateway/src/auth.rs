@@ -36,7 +36,7 @@ impl Authority {
         Authority { core, meta, verifier, revocations, gone_room_keys: Default::default() }
     }
 
-    /// Returns the client that commits changes of the cluster table.
+    /// Returns the client that proposes changes of the cluster table to the metadata Raft group.
     pub fn meta(&self) -> &MetaClient {
         &self.meta
     }
@@ -80,7 +80,7 @@ impl Authority {
         self.caller(identity, &table)
     }
 
-    /// Keeps checking the room keys of open streams. Never returns.
+    /// Periodically checks whether the room keys with which open streams authenticated are still valid. Never returns.
     pub async fn watch_room_keys(&self) {
         self.revocations.room_keys.poll(self).await;
     }

@@ -40,16 +40,16 @@ type Handled = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> +
 const GRPC_WEB: &[u8] = b"application/grpc-web";
 /// Time for which a browser may cache a CORS preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(24 * 60 * 60);
-/// Time that a call waits for its request body before it also starts to watch for the expiry or revocation of its
-/// credential. Most bodies arrive sooner, so most calls avoid the cost of watching.
+/// Time for which the gateway waits for a call's request body without watching whether the call's credential expires or
+/// is revoked. Most bodies arrive within this time, so most calls avoid the cost of watching.
 const LATE_BODY: Duration = Duration::from_millis(100);
 /// Retry delay suggested to a caller that was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_millis(250);
 
 /// The gateway's HTTP service. It serves:
 /// - `conclave.v1` over gRPC and gRPC-Web, with load shedding and authentication;
-/// - mounted services, which have their own limits and authentication;
-/// - editors over WebSockets, which have their own limits;
+/// - other HTTP services that are mounted under their own paths, and have their own limits and authentication;
+/// - Yjs editors over WebSockets, which have their own limits;
 /// - the web page;
 /// - health checks and reflection, without load shedding, so that an overloaded gateway still reports that it is alive.
 #[derive(Clone)]
@@ -57,7 +57,7 @@ pub struct Edge {
     core: Arc<Core>,
     authority: Arc<Authority>,
     guarded: HttpService,
-    /// The same service as `guarded` (calls with load shedding and authentication), wrapped for gRPC-Web.
+    /// `guarded`, wrapped for gRPC-Web. `guarded` serves the API calls, with load shedding and authentication.
     web: HttpService,
     mounts: Arc<Mounts>,
     beside: Routes,
@@ -75,9 +75,9 @@ impl Edge {
             // Load shedding is outermost, so that a rejection is cheap. A call over the concurrency limit fails at once
             // instead of queueing until its caller times out.
             .load_shed()
-            // A call counts towards the concurrency limit already while its token is verified. A session or server
+            // The time spent verifying a call's token already counts towards the concurrency limit. A session or server
             // stream stops counting once the gateway has spawned its task. `max_sessions` and `max_streams` limit how
-            // many stay open.
+            // many sessions and streams stay open.
             .concurrency_limit(max_calls)
             // Authentication is the last layer before the handler, so the handler receives only calls with a verified
             // token.

@@ -1,8 +1,8 @@
 //! Splits raw gRPC bodies into messages.
 //!
 //! A gRPC body is a sequence of messages, each with a five-byte prefix: a compression flag and a length. The gateway
-//! forwards messages undecoded and with their prefixes. A message within one chunk is not copied; only a message that
-//! spans chunks is reassembled.
+//! forwards messages undecoded and with their prefixes. The body arrives in chunks, and a message is copied only if it
+//! spans several chunks.
 
 use std::ops::Range;
 
@@ -49,9 +49,9 @@ impl Deframer {
         Ok(Run(self.carry.split_to(whole).freeze()))
     }
 
-    /// Like [`push`](Self::push), but avoids copying the messages that lie entirely within `chunk`. Returns two
-    /// batches, either of which may be empty. The first batch holds the message that began in an earlier chunk, and the
-    /// second holds the remaining complete messages. Use this method for bodies whose chunks usually end inside a
+    /// Like [`push`](Self::push), but avoids copying the messages that lie entirely within `chunk`. Returns two batches
+    /// of messages, either of which may be empty. The first holds the message that began in an earlier chunk, and the
+    /// second holds the remaining complete messages. Use this method for HTTP bodies whose chunks usually end inside a
     /// message.
     pub fn push_without_copying(&mut self, mut chunk: Bytes) -> Result<[Run; 2], FrameError> {
         let mut begun = Run::default();
@@ -106,7 +106,7 @@ impl Run {
         if message.len() <= COPY_UP_TO_BYTES { Bytes::copy_from_slice(&self.0[message]) } else { self.0.slice(message) }
     }
 
-    /// Returns the messages whose payload `keep` accepts. Copies them only if one is left out.
+    /// Returns the messages for whose payload `keep` returns true. If all messages are kept, no bytes are copied.
     pub fn filter(self, mut keep: impl FnMut(&[u8]) -> bool) -> Run {
         let kept: Vec<_> = self.messages().filter(|message| keep(self.payload(message.clone()))).collect();
         if kept.iter().map(Range::len).sum::<usize>() == self.0.len() {
@@ -122,7 +122,8 @@ impl Run {
         (Run(first), self)
     }
 
-    /// Returns the payload of the only message in this batch, or an empty slice if the batch is empty.
+    /// Returns the payload of the first message. Meant for batches of one message. Returns an empty slice if the batch
+    /// is empty.
     pub fn single(&self) -> &[u8] {
         self.messages().next().map(|message| self.payload(message)).unwrap_or_default()
     }
@@ -143,7 +144,8 @@ impl Run {
     }
 }
 
-/// Iterator over the messages in a [`Run`]. The deframer has already validated their lengths.
+/// Iterator over the gRPC messages in a [`Run`], a buffer of complete messages. Their lengths were already validated
+/// when the buffer was read from the stream.
 #[derive(Debug)]
 pub struct Messages<'a> {
     bytes: &'a [u8],

@@ -42,8 +42,8 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Creates a gateway that watches `table` and `leaders` for as long as it serves. `meta` commits the changes
-    /// that callers make to projects and credentials.
+    /// Creates a gateway that watches `table` and `leaders` for as long as it serves. When a caller changes a project
+    /// or credential, the gateway submits the change to the metadata group through `meta`.
     pub fn new(
         options: GatewayOptions,
         meta: MetaClient,
@@ -68,9 +68,10 @@ impl Gateway {
     /// Returns a network in which every address leads to this gateway's gRPC API, without a socket. Calls need a
     /// credential as usual.
     ///
-    /// Connections on this network have no maximum age. During shutdown, the gateway keeps serving unary calls on them
-    /// until all other connections have ended. This lets the services that are mounted on the gateway's port finish
-    /// their requests. The gateway then closes the in-process connections without waiting.
+    /// Connections on this network have no maximum age. During shutdown, the gateway keeps serving unary calls on these
+    /// connections until all other connections have ended. Services that are mounted on the gateway's port use these
+    /// connections, and can thus finish their requests. The gateway then closes the in-process connections without
+    /// waiting.
     pub fn in_process_network(&self) -> Network {
         self.in_process.network()
     }
@@ -154,8 +155,8 @@ async fn follow(core: &Core, mut table: TableWatch, mut leaders: watch::Receiver
             core.levels.update(table, &hints);
             core.router.replace_map(ShardMap::from(&**table));
         }
-        // Tell the router again about every reported leader. An earlier iteration may have skipped a leader whose host
-        // was not in the shard map yet.
+        // Pass all known shard leaders to the router, not only the changed ones. An earlier iteration may have skipped
+        // a leader whose host was not in the shard map yet.
         for hint in hints.iter() {
             if let Some(host) = core.router.find_shard_host_by_address_or_uuid(hint.shard, &hint.address) {
                 core.router.learn(hint.shard, LeaderHint { node: host.node, term: hint.term });

@@ -1,4 +1,5 @@
-//! Serves gRPC connections that start in the gateway's own process. Mounted services call the gateway over them.
+//! Serves gRPC connections that start in the gateway's own process. Additional HTTP services that run inside the
+//! gateway use these connections to call the gateway's API.
 
 use std::io;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ const BACKLOG: usize = 16;
 /// Maximum number of unread bytes in each direction of a connection.
 const BUFFER_BYTES: usize = 256 << 10;
 
-/// Accepts the connections of [`InProcessListener::network`].
+/// Accepts the in-memory connections that are dialed through [`InProcessListener::network`].
 pub struct InProcessListener {
     dialer: Dialer,
     dialed: mpsc::Receiver<DuplexStream>,

@@ -24,7 +24,7 @@ const GRPC_ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");
 /// Value of the first byte of a gRPC message's prefix if the message is compressed.
 const COMPRESSED: u8 = 1;
 
-/// Number of messages in a method's request.
+/// Says whether a method's request consists of one message or a stream of messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Messages {
     /// The request has one message, which the gateway decompresses only after the client has ended the request.
@@ -50,16 +50,17 @@ pub fn inflate(headers: &HeaderMap, body: Body, messages: Messages) -> Body {
 /// decompressing them together could use too much memory.
 struct DecompressingBody {
     body: Fuse<Body>,
-    /// Received bytes that were not yielded yet.
+    /// Bytes that were read from `body` and have not been passed on yet.
     received: BytesMut,
     messages: Messages,
 }
 
 impl DecompressingBody {
-    /// Returns true if the received messages may be decompressed now.
+    /// Returns true if the buffered messages may be decompressed now. A request with a single message normally has to
+    /// arrive completely first.
     fn may_decompress_now(&self) -> bool {
-        // Stop waiting for the end of the request once more than one maximum-size message is buffered. Pass the data on
-        // to the `Deframer` that reads this body, which rejects the request.
+        // Stop waiting for the end of the request once the buffered data exceeds the size of the largest allowed
+        // message. Pass the data on to the `Deframer` that reads this body, which rejects the request.
         let is_too_long = self.received.len() > PREFIX_BYTES + MAX_UNARY_BYTES;
         self.messages == Messages::Many || self.body.is_end_stream() || is_too_long
     }
@@ -88,8 +89,8 @@ impl http_body::Body for DecompressingBody {
     }
 }
 
-/// Byte that is passed on in place of an incomplete last message. It is too short for a gRPC prefix, so the `Deframer`
-/// that reads this body reports a truncated message.
+/// Byte that replaces the last message of a request body if that message is incomplete. One byte is too short for
+/// gRPC's message header, so the `Deframer` that reads the body reports a truncated message.
 const INCOMPLETE: [u8; 1] = [0];
 
 /// Removes and returns the next message in `received`, after the request body has ended. Returns `INCOMPLETE` if only

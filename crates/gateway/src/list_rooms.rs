@@ -1,9 +1,9 @@
 //! Implements ListRooms, the only call that queries every shard.
 //!
 //! The gateway queries the shards one after another. A page token holds a shard number and a position among that
-//! shard's rooms. Both leaders and gateways can decode the token. When a leader has listed its last room, it returns a
-//! token that points to the next shard. The gateway keeps querying until the page has the requested number of rooms or
-//! reaches the message size limit.
+//! shard's rooms. Both shard leaders and gateways can decode the token. When a shard's leader has listed the shard's
+//! last room, it returns a token that points to the next shard. The gateway keeps querying until the page has the
+//! requested number of rooms or reaches the message size limit.
 
 use conclave_proto::page::RoomsPage;
 use conclave_proto::status::ApiError;

@@ -6,7 +6,7 @@ use http::{Request, Response};
 use tonic::body::Body;
 use tower::util::BoxCloneSyncService;
 
-/// An HTTP service that answers every request, also those that it refuses.
+/// An HTTP service that never returns an error. It refuses a request by answering with an HTTP error response.
 pub type HttpService = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
 /// Services by path prefix; see [`Gateway::mount`](crate::Gateway::mount).

@@ -19,8 +19,8 @@ pub struct GatewayOptions {
     /// limit is lowered at random by up to 10%. Open calls and streams continue.
     ///
     /// Reconnecting spreads clients over newly added gateways, because a Kubernetes Service picks a gateway only when a
-    /// client connects. Only clients that use an official gRPC library get GOAWAY, because other clients would report
-    /// an error. Default 10 min.
+    /// client connects. The gateway sends GOAWAY only to clients that use an official gRPC library, because other
+    /// clients would report it as an error. Default 10 min.
     pub max_connection_age: Duration,
     /// Idle time after which a server stream gets an empty batch. Proxies close idle streams: Envoy after 5 minutes, AWS's
     /// load balancer after 60 s, and not all of them count HTTP/2 pings. Default 45 s.
@@ -28,10 +28,10 @@ pub struct GatewayOptions {
     /// Total bytes of client requests that the gateway may keep in order to resend them after a host failure. Above the
     /// limit, the gateway stops reading from sessions that have unanswered requests.
     ///
-    /// Long-lived requests (subscriptions, participants and server streams) may use at most half of the limit. If the
-    /// gateway has no space to keep a subscription's request, the subscription runs until its host fails and then ends
-    /// with an error. If the gateway has no space to keep a server stream's request, the stream fails with OVERLOADED.
-    /// Default 64 MiB.
+    /// Requests that stay active after their reply may use at most half of the limit. These requests open a
+    /// subscription or a server stream, or attach a participant. If a subscription's request does not fit, the
+    /// subscription still runs, but ends with an error when its host fails. If a server stream's request does not fit,
+    /// the stream fails with OVERLOADED. Default 64 MiB.
     pub retained_bytes: usize,
     /// Time that a WebSocket may stay open without a valid token. A web page may open the socket long before it opens a
     /// document, and may first have to fetch the token from another server. Default 60 s, as in the Hocuspocus server.
@@ -47,7 +47,7 @@ pub struct GatewayOptions {
     pub reflection: bool,
     /// Serves the web page at `/`. Default false.
     pub page: bool,
-    /// Serves Prometheus metrics at `/metrics`, where clients can read them too. Default false.
+    /// Serves Prometheus metrics at `/metrics` on the client port, so any client can read them. Default false.
     pub metrics: bool,
     /// Seed for the retry jitter. Each gateway should have a different seed; a simulation uses a fixed one. Default 0.
     pub seed: u64,

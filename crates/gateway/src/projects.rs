@@ -14,12 +14,14 @@ use crate::auth::Authority;
 use crate::frames::Run;
 use crate::unary::Call;
 
-/// Time for which a change is retried. Longer than any election takes.
+/// Time for which the gateway retries committing a change to the cluster table. It is longer than any leader election
+/// takes.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum time to wait for the gateway's own table to show a committed change.
+/// Maximum time to wait until the gateway's copy of the cluster table shows a committed change.
 const VISIBLE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns the response message with its gRPC prefix.
+/// Handles a call that manages projects or credentials. Returns the encoded response, with the five-byte gRPC message
+/// prefix.
 pub async fn answer(authority: &Authority, call: &Call<'_>, method: &Method, request: Run) -> Result<Bytes, ApiError> {
     let (table, caller) = (authority.table()?, call.caller.identity());
     let cluster_token = authority.meta().cluster_token();

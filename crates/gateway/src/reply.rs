@@ -8,14 +8,14 @@ use tonic::body::Body;
 
 use crate::wire;
 
-/// A handler's result: either a finished response, or a server stream that no host has accepted yet. A waiting stream
-/// does not count towards the limit on concurrent calls.
+/// A handler's result: either a finished response, or a server stream that is waiting for a host to accept it. While
+/// the stream waits, it does not count towards the limit on concurrent calls.
 pub enum Reply {
     Ready(Response<Body>),
     Pending(PendingStream),
 }
 
-/// A server stream whose response headers are held back until a host has accepted it.
+/// A server stream whose response headers the gateway holds back until a host has accepted the stream.
 ///
 /// A gRPC client retries a call automatically only if it has not received response headers. To keep that retry
 /// possible, a stream that fails at once gets only an error status and no headers.

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// Divides the budget to give the limit for requests that are kept until their stream ends, such as subscriptions. With
-/// 2, half of the budget always remains for frames that are kept only until their reply.
+/// Requests that are kept until their stream ends, such as subscriptions, may use at most the memory budget divided by
+/// this number. With 2, half of the budget always remains for frames that are kept only until their reply arrives.
 const LONG_LIVED_DIVISOR: usize = 2;
 
 /// A limit on the memory that holds requests for resending, shared by all sessions and server streams. Each session or
@@ -12,7 +12,7 @@ const LONG_LIVED_DIVISOR: usize = 2;
 #[derive(Debug)]
 pub struct ResendMemoryBudget {
     used: AtomicUsize,
-    /// The bytes of `used` that are reserved until a stream ends, for example for subscriptions.
+    /// The part of `used` that stays reserved until a stream ends, such as the bytes of a subscription request.
     long_lived: AtomicUsize,
     limit: usize,
 }
@@ -36,7 +36,8 @@ impl ResendMemoryBudget {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Reserves bytes for the lifetime of a stream. Returns false if they do not fit.
+    /// Reserves `bytes` of the gateway's memory budget for the lifetime of a stream. Returns false if the share of the
+    /// budget for such reservations would be exceeded.
     #[must_use]
     pub fn reserve_long_lived(&self, bytes: usize) -> bool {
         let before = self.long_lived.fetch_add(bytes, Ordering::Relaxed);

@@ -79,7 +79,7 @@ pub enum Next {
 }
 
 impl Failure {
-    /// True if the call may have taken effect despite this failure.
+    /// True if the failed call may nevertheless have taken effect.
     pub fn may_have_taken_effect(&self) -> bool {
         match self {
             Failure::NotSent => false,
@@ -97,8 +97,8 @@ impl Failure {
 pub fn may_be_returned_before_duplicate_check(status: &Status) -> bool {
     let code = status.code();
     matches!(code, Code::Unauthenticated | Code::PermissionDenied | Code::NotFound | Code::ResourceExhausted)
-        // A new leader that does not know yet that the feature level has risen may refuse a method that the old leader
-        // accepted.
+        // A new leader may refuse a method that the old leader accepted, if it has not yet learned that the cluster's
+        // feature level allows the method.
         || reason_of(status) == Some(ErrorReason::NotYetAvailable)
 }
 
@@ -124,7 +124,8 @@ fn next_action_after_error_status(refusal: &Refusal, repeat: Repeat) -> Next {
         Some(ErrorReason::Overloaded) => Next::After(refusal.retry_after.unwrap_or(OVERLOADED_WAIT)),
         Some(ErrorReason::OutcomeUnknown) if repeat == Repeat::Idempotent => Next::WaitForLeader,
         Some(_) => Next::Pass,
-        // A status without a Conclave reason comes from a proxy or the transport, not from the host.
+        // A status without a Conclave error reason comes from a proxy or the transport, not from the host. Treat it
+        // like a broken connection.
         None if refusal.code == Code::Unavailable => next(&Failure::Cut, repeat),
         None => Next::Pass,
     }

@@ -18,9 +18,10 @@ use crate::routing::{LeaderHint, ShardHost};
 /// Maximum number of consecutive "not leader" redirects that a call follows without waiting. A longer chain of
 /// redirects suggests that the hosts name outdated leaders.
 const MAX_HOPS: u32 = 3;
-/// Delay between attempts to find a leader. Replacing a silent leader takes a second or two, but a planned leadership
-/// transfer takes only milliseconds. The delay is short so that it adds little to the pause of a transfer. Measured
-/// while draining a host, an upper bound of 100 ms increased the longest pause from 99 to 132 ms.
+/// Range of the delay between attempts to find a leader. Replacing a silent leader takes a second or two, but a planned
+/// leadership transfer takes only milliseconds. The delay is short so that it adds little to the pause that clients see
+/// during a transfer. In a measurement while a host was drained, raising the upper bound to 100 ms increased the
+/// longest pause from 99 to 132 ms.
 const LEADER_WAIT_MS: std::ops::Range<u64> = 5..40;
 /// Delay between attempts to find a leader when the gateway's retry budget is exhausted.
 const BUDGET_EXHAUSTED_WAIT_MS: std::ops::Range<u64> = 250..500;
@@ -32,9 +33,9 @@ const MAX_GO_AWAY_WAIT: Duration = Duration::from_secs(1);
 /// two.
 pub const STREAM_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for one attempt to open a stream, so that a hung host cannot use up `STREAM_RETRY_TIMEOUT`. The timeout is
-/// long because an abandoned attempt can harm a session. The host may still commit the abandoned attempt after the
-/// retry has succeeded. Both attempts carry the same resume token, so the late commit would displace the stream that
-/// the retry opened.
+/// still generous, because giving up on an attempt can harm a session. The host may commit the abandoned attempt to the
+/// Raft log after a retry has already succeeded. Both attempts carry the same resume token, so the abandoned attempt
+/// would then take the session away from the retry's stream.
 const STREAM_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One failed attempt.
@@ -58,8 +59,8 @@ impl Failed {
         }
     }
 
-    /// Creates a not-leader failure that names the new `leader`. The gateway creates this failure itself when the
-    /// former leader is unresponsive.
+    /// Creates a not-leader failure that names the new `leader`. Normally the former leader returns this failure. The
+    /// gateway creates it here when the former leader does not respond.
     pub fn deposed(leader: &ShardHost, term: u64) -> Self {
         Failed::ended(Some(ApiError::not_leader(Some(&leader.address), term).into()))
     }
@@ -111,7 +112,7 @@ impl<'a> RetryLoop<'a> {
         self.give_up_at.saturating_sub(self.core.clock.monotonic())
     }
 
-    /// Returns the host for the next attempt.
+    /// Returns the host to which the next attempt of the call goes. Fails if no host of the shard is known.
     pub fn target(&mut self) -> Result<ShardHost, Verdict> {
         self.serving_before_attempt = self.core.router.serving_leader_and_term(self.shard);
         if self.asked.is_none() {
@@ -163,7 +164,8 @@ impl<'a> RetryLoop<'a> {
         }
     }
 
-    /// Chooses the next host and waits as the failure requires. Returns `Break` if the call must not be retried.
+    /// Handles a failed attempt: chooses the host to try next, and waits first if this kind of failure calls for a
+    /// delay. Returns `Break` if the call must not be retried.
     pub async fn failed(&mut self, failed: Failed, repeat: Repeat) -> ControlFlow<Verdict> {
         let next = retry::next(&failed.failure, repeat);
         // A host's ordinary refusal, such as NOT_FOUND, is an answer and not a failed attempt.
@@ -186,8 +188,8 @@ impl<'a> RetryLoop<'a> {
                 }
             }
             Next::WaitForLeader => {
-                // The host that reported no leader may have just started and not know the leader yet. If the router
-                // knows a leader, try that one without waiting.
+                // The host that reported no leader may have just started and not know the leader yet. If the gateway's
+                // own routing data names a leader, try that leader without waiting.
                 if let Some(leader) = self.ready_leader_unless_just_tried() {
                     self.asked = Some(leader);
                     return self.continue_unless_timed_out(final_verdict);
@@ -229,9 +231,9 @@ impl<'a> RetryLoop<'a> {
         if self.remaining().is_zero() { ControlFlow::Break(final_verdict()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Returns the shard's leader if the router knows that it is serving. Returns `None` if the last attempt already
-    /// went to that leader. The router's information may be stale, so this also returns `None` after `MAX_HOPS`
-    /// consecutive changes of host.
+    /// Returns the shard's leader if the router knows that this leader is serving. Returns `None` if the last attempt
+    /// already went to that leader. Also returns `None` once the call has switched hosts `MAX_HOPS` times in a row,
+    /// because the router's information may be stale.
     fn ready_leader_unless_just_tried(&mut self) -> Option<ShardHost> {
         let asked = self.asked.as_ref()?.node;
         let leader = self.core.router.serving(self.shard).filter(|leader| leader.node != asked)?;
@@ -239,8 +241,8 @@ impl<'a> RetryLoop<'a> {
         (self.hops <= MAX_HOPS).then_some(leader)
     }
 
-    /// Returns the leader named in a rejection and records it in the router. Returns `None` if that host is not a
-    /// replica in the current shard map, was just tried, or is suspected to be down.
+    /// Returns the leader that a host named when it rejected the call, and records that leader in the router. Returns
+    /// `None` if the named leader has no replica in the current shard map, was just tried, or is suspected to be down.
     fn leader_named_in_redirect(&self, failure: &Failure) -> Option<ShardHost> {
         let Failure::Refused(Refusal { leader: Some(named), .. }) = failure else { return None };
         let leader = self.core.router.find_shard_host_by_address_or_uuid(self.shard, &named.name)?;
@@ -273,10 +275,11 @@ impl<'a> RetryLoop<'a> {
         }
     }
 
-    /// Returns true as soon as a leader has announced itself since the last attempt began, or false after `most`.
+    /// Waits until a leader announces that it serves the shard, and returns true. An announcement that arrived since
+    /// the last attempt began counts too. Returns false if none arrives within `most`.
     async fn wait_for_leader_announcement(&self, most: Duration) -> bool {
-        // First check whether the announcement has already arrived. A new leader may refuse the attempt just before it
-        // is ready, and its announcement can reach the gateway before that refusal.
+        // First check whether a leader has already announced that it is serving. A new leader may refuse the attempt
+        // just before it is ready, and its announcement can reach the gateway before that refusal does.
         let serving = self.core.router.serving_leader_and_term(self.shard);
         if serving.is_some() && serving != self.serving_before_attempt {
             return true;

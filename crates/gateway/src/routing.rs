@@ -20,7 +20,7 @@ const SUSPECT_FOR: Duration = Duration::from_secs(1);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ShardHost {
     pub node: NodeUuid,
-    /// `host:port` of the listener for forwarded calls.
+    /// `host:port` at which the host accepts the calls that gateways forward.
     pub address: Arc<str>,
 }
 
@@ -42,7 +42,7 @@ impl From<&ClusterTable> for ShardMap {
             .map(|node| (node.node, node.address.as_str().into()))
             .collect();
         let shards = table.shards().map(|(id, shard)| {
-            // A replica that is moving away may still lead the shard.
+            // Include a replica that is being moved off its host, because that replica may still lead the shard.
             let mut replicas: Vec<_> = table.running_replicas(id.group()).collect();
             replicas.sort_by_key(|replica| replica.replica != shard.preferred_leader);
             let host =
@@ -64,8 +64,9 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Known {
     hint: LeaderHint,
-    /// True if the leader is known to be ready, because it has announced itself or has served a call. False if only
-    /// other hosts have named the leader: followers learn of a new leader a few milliseconds before it is ready.
+    /// True if the leader is known to be ready for calls, because it has announced itself or has served a call. False
+    /// if the gateway has heard of the leader only from other hosts. Those hosts learn of a new leader a few
+    /// milliseconds before it is ready.
     serves: bool,
 }
 
@@ -120,7 +121,7 @@ impl Router {
         self.note(shard, Known { hint, serves: true });
     }
 
-    /// Records a leader that another host named in a redirect. The leader may not be ready to serve yet.
+    /// Records a shard's leader, as named by a host that redirected a call. That leader may not be ready to serve yet.
     pub fn hear(&self, shard: ShardId, hint: LeaderHint) {
         self.note(shard, Known { hint, serves: false });
     }
@@ -165,8 +166,8 @@ impl Router {
         }
     }
 
-    /// Waits until a host other than `node` leads the shard in a newer term. Callers use this to stop waiting for a
-    /// hung leader, which cannot report that it has been replaced.
+    /// Waits until a host other than `node` leads the shard, in a term newer than the one known when this call began.
+    /// Callers use this to stop waiting for a hung leader, which cannot report that it has been replaced.
     pub async fn wait_for_other_leader(&self, shard: ShardId, node: NodeUuid) -> (ShardHost, u64) {
         let mut news = self.news.subscribe();
         let known_term = self.known(shard).map_or(0, |known| known.hint.term);

@@ -27,15 +27,17 @@ const MAX_STREAMS: u32 = 4_096;
 /// Timeout for a connection's first bytes, and for the headers of an HTTP/1 request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the HTTP/2 connection preface. The server closes a connection that has not sent this many bytes within
-/// `HEADER_TIMEOUT`. An HTTP/1 request may be shorter than the preface, but is answered long before the timeout.
+/// `HEADER_TIMEOUT`. This rule does not harm a shorter HTTP/1 request, because the server answers it long before the
+/// timeout.
 const PREFACE_BYTES: usize = 24;
 /// Pause after a failed `accept`. Errors such as "too many open files" persist, so retrying at once would waste CPU.
 const NOT_ACCEPTED_PAUSE: Duration = Duration::from_millis(10);
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called for
-/// each connection, see [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
+/// Serves until `cancel` fires, then stops accepting and waits for the open connections to end. `max_age` is called
+/// once per connection, and returns how long that connection may stay open; see
+/// [`GatewayOptions::max_connection_age`](crate::GatewayOptions::max_connection_age).
 pub async fn serve<S>(service: S, mut incoming: Incoming, max_age: impl Fn() -> Duration, cancel: CancellationToken)
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible> + Clone + Send + Sync + 'static,
@@ -51,7 +53,8 @@ where
         };
         let connection = match connection {
             Some(Ok(connection)) => connection,
-            // This connection failed or too many files are open. Later connections may still succeed.
+            // Accepting failed, either because of this one connection or because too many files are open. Keep
+            // accepting, because later connections may succeed.
             Some(Err(error)) => {
                 tracing::debug!(%error, "a connection was not accepted");
                 tokio::time::sleep(NOT_ACCEPTED_PAUSE).await;
@@ -112,8 +115,9 @@ fn is_from_official_grpc_library(headers: &HeaderMap) -> bool {
     agent.split(' ').any(|word| word.starts_with("grpc-"))
 }
 
-/// Returns once the connection is older than `max_age` and has carried a call from a client that handles GOAWAY. Checks
-/// again after each further `max_age`, because a proxy may later send such a client's calls over the same connection.
+/// Returns once the connection is older than `max_age` and has carried a call from a client that handles GOAWAY. If
+/// there was no such call, checks again every `max_age`. A proxy shares one connection among clients, so such a call
+/// may still come.
 async fn max_age_reached(max_age: Duration, handles_goaway: &AtomicBool) {
     loop {
         tokio::time::sleep(max_age).await;

@@ -10,17 +10,18 @@
 //!              └──────────────► ended ◄───────────────────┘
 //! ```
 //!
-//! - [`ledger`] keeps the unanswered frames.
-//! - [`active_requests`] keeps the requests that restore the session's subscriptions and participant.
-//! - [`attach`] finds the leader and sends Hello.
+//! - [`ledger`] keeps the client's frames that have no reply yet.
+//! - [`active_requests`] keeps the requests that restore the session's subscriptions and the participant's presence on
+//!   a new host.
+//! - [`attach`] finds the leader and sends it the `Hello` frame.
 //! - [`relay`] forwards frames in both directions, as raw bytes and in batches.
 //!
 //! While the gateway connects to a leader, it does not read from the client. The client sees only a pause.
 //!
 //! After a failover, the gateway resends frames unchanged, including their timeouts. For example, a request that had
 //! already waited 10 s for queue items waits for its full timeout again, and may be answered 10 s late. The gateway
-//! never sets a frame's `acknowledged` field; only the client does. The gateway does not resend pings or frames that
-//! carry only an acknowledgement, because the client's next frame supersedes them.
+//! never sets a frame's `acknowledged` field, which confirms the replies that the client has received. The gateway does
+//! not resend pings or frames that carry only that field, because the client's next frame supersedes them.
 
 mod active_requests;
 mod attach;
@@ -60,7 +61,8 @@ use relay::Relay;
 pub const CONNECT_PATH: &str = "/conclave.v1.SessionService/Connect";
 /// Name of the trailer that carries the newest resume token when a resumable stream ends.
 pub const RESUME_TOKEN_TRAILER: &str = "conclave-resume-token-bin";
-/// Range of the random reconnect delay that clients get when the gateway shuts down.
+/// Range from which the gateway picks a random delay when it shuts down. It tells each client to wait for that delay
+/// before reconnecting.
 pub const RECONNECT_DELAY_MS: std::ops::Range<u64> = 0..500;
 
 /// Opens a session stream for the client, and spawns a task in `Core::sessions` to serve the stream.
@@ -82,7 +84,8 @@ pub fn connect(core: &Arc<Core>, caller: Caller, headers: &HeaderMap, body: Body
 struct Client {
     body: Body,
     deframer: Deframer,
-    /// Frames that arrived together with Hello. They are forwarded after Welcome.
+    /// Frames that the gateway read together with the client's first frame (Hello). They are forwarded to the host once
+    /// the host has answered with Welcome.
     rest: Run,
     /// True until the client closes its side of the stream.
     open: bool,
@@ -105,7 +108,8 @@ impl Client {
         }
     }
 
-    /// Waits for the first complete frames. Returns `None` if the client closes without sending any.
+    /// Waits until at least one complete frame has arrived from the client, and returns all complete frames. Returns
+    /// `None` if the client closes without sending any.
     async fn first(&mut self) -> Result<Option<Run>, End> {
         while self.open {
             let run = self.read().await?;
@@ -129,13 +133,13 @@ enum End {
 
 /// The session state that survives a change of host.
 struct Session {
-    /// The client's original `Hello`, with its gRPC prefix.
+    /// The client's original `Hello` frame, including gRPC's length prefix.
     hello: Bytes,
     room: String,
     /// The resume token from the latest `Welcome`, if any.
     resume_token: Option<Bytes>,
-    /// True once the session has failed over to another host. The gateway has resent frames to the new host, so a frame
-    /// may get a second reply.
+    /// True once the session has failed over to another host. The gateway has then resent frames, so the new host may
+    /// reply to a frame that the old host had already answered.
     repeated: bool,
     /// The highest sequence number that the client sent before it connected to this gateway.
     sent_earlier: u64,
@@ -189,7 +193,8 @@ async fn serve(core: Arc<Core>, caller: Caller, onward: Onward, mut client: Clie
     }
 }
 
-/// Serves the client's stream until it ends, and reattaches after each host failure.
+/// Serves the client's stream until it ends. After each host failure, resumes the session on the shard's current
+/// leader.
 async fn drive(
     core: &Core,
     caller: &Caller,

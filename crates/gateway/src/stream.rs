@@ -7,18 +7,18 @@
 //!                                 └────────────────────────────────────────────┘ host lost
 //! ```
 //!
-//! After a host failure, the gateway sends the same request to the next leader. If the method can resume, the gateway
-//! adds the revision of the last response that it forwarded. The client of a resumed stream sees only a pause, and no
-//! response is repeated or skipped. Methods that cannot resume restart from the beginning.
+//! After a host failure, the gateway sends the same request to the next leader. If the method supports resuming, the
+//! gateway adds to the request the revision of the last response that it forwarded. The client then sees only a pause,
+//! and no response is repeated or skipped. The streams of other methods restart from the beginning.
 //!
-//! Every attempt carries the same stream id, so the new leader recognises a queue consumer. When a consumer
-//! disconnects, the gateway tells the host. The host sees only that its stream from the gateway has ended, which also
-//! happens when the gateway shuts down.
+//! The gateway sends the same stream id to each leader, so a new leader recognises a queue consumer's stream. When a
+//! consumer disconnects, the gateway tells the host explicitly. The end of the stream alone would not tell the host,
+//! because the stream also ends when the gateway shuts down.
 //!
 //! The client gets its response headers once a host has accepted the stream, see [`PendingStream`]. The gateway
-//! forwards responses as bytes, in batches, and decodes only their revisions. For backpressure, the gateway does not
-//! read from the host while the client's stream is full. On an idle stream the gateway sends responses without events,
-//! so that proxies do not close the stream. The gateway does not enforce the client's deadline.
+//! forwards the responses in batches, and decodes only the revision of each. For backpressure, the gateway does not
+//! read from the host while the client's stream is full. On an idle stream, the gateway sends empty responses as
+//! keep-alives, so that proxies do not close the stream. The gateway does not enforce the client's deadline.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -51,8 +51,8 @@ use crate::wire::{self, Onward, Part, Read};
 /// Retry delay suggested to a client whose stream was rejected because of overload.
 const OVERLOADED_FOR: Duration = Duration::from_secs(1);
 /// Path of the internal method by which the gateway tells a host that a queue consumer has disconnected. Hosts of
-/// version 0.1.0 answer UNIMPLEMENTED. Those hosts cannot tell a crashed consumer from any other end of the consumer's
-/// stream.
+/// version 0.1.0 answer UNIMPLEMENTED. When a consumer's stream ends, those hosts do not know whether the consumer has
+/// crashed.
 const REPORT_DISCONNECT: &str = "/conclave.internal.v1.ConsumerService/ReportDisconnect";
 const CLIENT_GONE: &str = "the client has gone";
 
@@ -99,8 +99,8 @@ async fn serve(
 }
 
 /// Forwards a host's responses to the client until the stream ends. After each host failure, sends the request again.
-/// The gateway holds back the response headers while the channel sender in `refuse` can still report an error. This
-/// function drops that sender once a host has accepted the request.
+/// `refuse` holds a channel for rejecting the call, and the gateway sends no response headers while that channel is
+/// open. This function closes the channel once a host has accepted the request.
 async fn drive<'a>(
     core: &'a Core,
     caller: &Caller,
@@ -167,7 +167,7 @@ struct StreamCall<'a> {
     method: &'static Method,
     shard: ShardId,
     request: Request,
-    /// The revision of the last element forwarded to the client, or 0 if none.
+    /// The revision of the last stream message forwarded to the client, or 0 if none.
     revision: u64,
 }
 
@@ -287,7 +287,8 @@ impl<'a> StreamCall<'a> {
         }
     }
 
-    /// Updates `self.revision` from the responses in `run`, which are about to be forwarded to the client.
+    /// Sets `self.revision` to the last nonzero revision in `run`, a batch of responses that is about to be forwarded
+    /// to the client.
     fn note(&mut self, run: &Run) -> Result<(), Status> {
         for message in run.messages() {
             let revision = peek_revision(run.payload(message)).map_err(|error| {
@@ -314,7 +315,7 @@ fn ended(status: Option<Status>) -> Stopped {
 /// The request of a server stream, kept for resending until the stream ends. Its size counts towards the gateway's
 /// memory budget.
 struct Request {
-    /// A copy of the request, so that the receive buffer can be freed.
+    /// The request's bytes. They are copied out of the connection's receive buffer, so that the buffer can be freed.
     message: Bytes,
     budget: Arc<ResendMemoryBudget>,
 }

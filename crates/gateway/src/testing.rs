@@ -26,7 +26,7 @@ impl Clock for ManualClock {
     }
 }
 
-/// Returns a cluster table without hosts and keys, with which every token is invalid.
+/// Returns a cluster table without hosts or signing keys. A gateway that uses this table rejects every token.
 pub fn empty_table() -> ClusterTable {
     ClusterTable {
         cluster: ClusterUuid([1; 16]),

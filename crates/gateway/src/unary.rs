@@ -72,7 +72,7 @@ impl<'a> Call<'a> {
     }
 
     /// Forwards a request to the shard of the room that the request names. `request` is one message with its gRPC
-    /// prefix. `method` describes the fields that determine whether a retry is safe.
+    /// prefix. `method` says which fields of the request decide whether a retry is safe.
     pub async fn forward_to_room(&self, request: Run, method: &Method) -> Result<Answer, Status> {
         let message = first_message_payload(&request)?;
         let resource = peek_resource_name(message).map_err(ApiError::from)?.unwrap_or_default();

@@ -5,8 +5,9 @@
 //! /hocuspocus/{room}                             Hocuspocus: documents by name, each with its token in a message
 //! ```
 //!
-//! Each document that an editor opens gets its own in-process session, and so survives a host failure like any other
-//! session. [`conclave_y_protocols`] implements the message protocols; this module handles the sockets.
+//! The gateway opens an internal session for each document that an editor opens. Like any other session, it resumes
+//! after a host failure, so the document stays open. [`conclave_y_protocols`] implements the message protocols; this
+//! module handles the sockets.
 //!
 //! URLs may contain tokens, so they must never be logged.
 

@@ -29,7 +29,7 @@ const FORWARDED_HEADERS: [HeaderName; 2] = [HeaderName::from_static("traceparent
 /// retries by this header, and read neither Conclave's error reasons nor `RetryInfo`.
 const RETRY_PUSHBACK: &str = "grpc-retry-pushback-ms";
 
-/// Builds a trailers-only response from a status.
+/// Builds a gRPC response that has only a status and no messages ("trailers-only").
 pub fn refused(status: &Status) -> http::Response<Body> {
     let mut response: http::Response<Body> = status.clone().into_http();
     if let Some(delay) = retry_after_of(status) {
@@ -51,7 +51,7 @@ pub fn response(body: Body) -> http::Response<Body> {
     response
 }
 
-/// A successful response of one message.
+/// Builds a successful gRPC response that contains one message.
 pub fn answered(framed: Bytes) -> http::Response<Body> {
     let trailers = trailers(&Status::ok(""));
     response(Body::new(Full::new(framed).with_trailers(async move { Some(Ok(trailers)) })))
@@ -61,8 +61,8 @@ pub fn answered(framed: Bytes) -> http::Response<Body> {
 pub fn trailers(status: &Status) -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(4);
     if status.add_header(&mut trailers).is_err() {
-        // Encoding the status should never fail. Only an invalid header value causes an error, and status messages are
-        // escaped.
+        // This fallback should never run. Encoding a status fails only on an invalid header value, and escaping makes
+        // every status message valid.
         trailers.clear();
         trailers.insert("grpc-status", HeaderValue::from(status.code() as i32));
     }
@@ -165,7 +165,7 @@ pub fn status_of(headers: &HeaderMap) -> Option<Status> {
     Status::from_header_map(headers)
 }
 
-/// A part of a body that is being written.
+/// One piece of an outgoing HTTP body.
 #[derive(Debug)]
 pub enum Part {
     Data(Bytes),
@@ -175,8 +175,8 @@ pub enum Part {
     End,
 }
 
-/// Capacity of the channel that carries a streaming body. The buffer lets the writer work while the connection sends.
-/// The buffer is small, so that a slow connection soon blocks the writer.
+/// Capacity of the channel that carries a streaming HTTP body. With this buffer, the writer can produce further parts
+/// while the connection sends earlier ones. The buffer is small, so that a slow connection soon blocks the writer.
 const PARTS_WAITING: usize = 8;
 
 /// Creates a streaming body and its sender. Dropping the sender before the last part resets the stream, so the reader
@@ -188,7 +188,7 @@ pub fn written() -> (mpsc::Sender<Part>, Body) {
 
 struct Written {
     parts: mpsc::Receiver<Part>,
-    /// True once the last part has been read.
+    /// True once the end of the body has been read from `parts`.
     ended: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Estimates the cluster's time, which a host uses to check whether signed claims are still valid.
+//! Estimates the current time from the clocks of all hosts. A host uses this time to check whether the signed claims
+//! that a gateway forwards have expired.
 //!
 //! A host must keep serving when one wall clock jumps by hours. The estimate is therefore the median of the host's own
 //! clock and the times that the other hosts recently reported. The host adds to each reported time the monotonic time
@@ -22,9 +23,9 @@ impl ClusterTime {
         ClusterTime { own, hosts }
     }
 
-    /// True if this host knows the clocks of a majority of `hosts`, counting its own clock. Without a majority, the
-    /// host cannot tell whether its own clock is wrong. A host without a majority therefore does not check the validity
-    /// period of signed claims.
+    /// True if this host knows the clock readings of a majority of the cluster's `hosts`, counting itself. Otherwise
+    /// the host cannot tell whether its own clock is wrong. It then skips the expiry check of the signed claims (caller
+    /// permissions) that gateways send.
     pub fn knows_clocks_of_majority_of_hosts(&self, hosts: usize) -> bool {
         (self.hosts.others().len() + 1) * 2 > hosts
     }

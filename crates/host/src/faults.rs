@@ -15,7 +15,8 @@ pub fn room_not_found(name: &RoomName) -> Fault {
     Fault::new(ErrorReason::RoomNotFound, format!("room {name} does not exist"))
 }
 
-/// Logs and returns an internal error for the bug that a command returned the outcome type of a different operation.
+/// Logs and returns an internal error. Called when `operation` returned an outcome that belongs to a different
+/// operation, which is a bug.
 pub fn unexpected_outcome(operation: &'static str, outcome: &conclave_room::Outcome) -> Fault {
     error!(operation, ?outcome, "an operation returned the outcome of a different operation");
     Fault::internal(operation)
@@ -39,8 +40,8 @@ pub fn inbound(status: &Status) -> Fault {
     }
 }
 
-/// True if the error is the leader's problem, such as lost leadership or overload, and not the request's. The host ends
-/// the session's stream on these errors, and the gateway retries the failed frame on a new stream.
+/// True if the error is caused by the leader's condition, such as lost leadership or overload, and not by the request.
+/// The host ends the session's stream on these errors, and the gateway retries the failed frame on a new stream.
 pub fn ends_session_stream(fault: &Fault) -> bool {
     matches!(
         fault.reason,

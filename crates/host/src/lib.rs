@@ -1,11 +1,12 @@
 //! The room host, which serves the shards that the cluster's table places on this node.
 //!
 //! This crate holds all room logic that needs an async runtime. `conclave-room` decides what a command does, and
-//! `conclave-raft` replicates it. This crate must not depend on a particular storage engine, and spawns no threads.
+//! `conclave-raft` replicates the command. This crate must not depend on a particular storage engine, and spawns no
+//! threads.
 //!
 //! [`api`] receives calls and session frames, and passes each to the module for its kind of data, such as documents or
-//! queues. A write then goes through the [`shard`]: the proposer adds it to a log entry, the state machine applies it,
-//! and the outcome returns the same way. [`node`] wires all parts together.
+//! queues. A write then goes to the [`shard`]. There the proposer adds it to a log entry, and the state machine applies
+//! it. The outcome goes back through the proposer to the caller. [`node`] wires all parts together.
 
 pub mod node;
 

@@ -52,7 +52,8 @@ use shards::{ReplicaManager, ReportedHostClocks};
 /// Maximum concurrent HTTP/2 streams per gateway connection. Each session uses one.
 const MAX_STREAMS: u32 = 4_096;
 /// Sizes of the HTTP/2 flow-control windows. They are chosen so that one slow stream does not block the others, and so
-/// that a connection buffers little. A stream sends a window update each time half of its window is free again.
+/// that a connection buffers little. The receiver sends a `WINDOW_UPDATE` each time it has consumed half of a stream's
+/// window.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const KEEPALIVE: Duration = Duration::from_secs(20);
@@ -60,8 +61,8 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time between the starts of two leadership transfers before a shutdown. Transfers that overlap compete for CPU and
 /// disk, and pause each shard longer.
 const DRAIN_SPACING: Duration = Duration::from_millis(30);
-/// Time within which a stopping host starts all its leadership transfers. A host that leads very many shards starts
-/// them less than `DRAIN_SPACING` apart.
+/// Time within which a stopping host starts all its leadership transfers. If the host leads very many shards, it
+/// shortens the usual pause between transfers (`DRAIN_SPACING`) to meet this limit.
 const DRAIN_STARTS_WITHIN: Duration = Duration::from_secs(5);
 /// Time that open connections get to close when the host stops. Without this limit, an idle connection would keep the
 /// host from stopping.
@@ -122,8 +123,8 @@ pub struct Host {
 }
 
 impl Host {
-    /// Starts a host. The callback `drive` receives the log writer and the log syncer before the host writes anything.
-    /// `drive` must run each of the two on a thread that may block, and keep it running until it is closed.
+    /// Starts a host. Before the host writes anything, it passes its log writer and its log syncer to the callback
+    /// `drive`. The callback must run each of them on a thread that may block, until that writer or syncer is closed.
     pub async fn start(
         options: HostOptions,
         parts: HostResources,
@@ -233,8 +234,8 @@ impl Host {
         self.cluster.meta_group().into_iter().chain(shards.values().map(|shard| shard.group().clone())).collect()
     }
 
-    /// Transfers the leadership of every group that this host leads to another replica, if one is ready. If this host
-    /// is re-elected meanwhile, the leadership is transferred again. Sessions resume at the new leaders.
+    /// Hands each Raft group that this host leads to another replica, if one is ready to lead. If this host is
+    /// re-elected meanwhile, it transfers the leadership again. Sessions resume at the new leaders.
     pub async fn drain(&self) {
         self.admin.stopping.cancel();
         let meta = async {
@@ -274,8 +275,8 @@ impl Host {
                 }
             });
             futures::future::join_all(transfers).await;
-            // Pause before the next round: `is_led_here` stays true for a moment after the Raft group has changed its
-            // leader.
+            // Pause before checking again which shards this host leads. `is_led_here` stays true for a moment after the
+            // Raft group has changed its leader.
             tokio::time::sleep(DRAIN_ROUND_PAUSE).await;
         }
     }

@@ -5,8 +5,8 @@ use prost::Message;
 
 /// One page of a list response. Holds at most the requested number of resources, and at most [`MAX_PAGE_BYTES`].
 ///
-/// Used for lists of rooms, participants and room keys, because each of them may take kilobytes. Other
-/// lists need no byte limit: a thousand queues, documents or versions always fit into one gRPC message.
+/// Used for lists of rooms, participants and room keys, because a single element of these lists may take kilobytes.
+/// Other lists need no byte limit: a thousand queues, documents or versions always fit into one gRPC message.
 pub struct Page<R> {
     pub resources: Vec<R>,
     size: usize,

@@ -1,15 +1,16 @@
 //! Tracks presence: the participants currently attached to a shard's rooms. Presence is kept in the leader's memory,
 //! never on disk.
 //!
-//! [`room`] holds the rules for one room, and [`requests`] validates requests. Every frame of a session renews the
-//! [`lease`] of the session's participant. This module holds all rooms and one background task, which removes expired
-//! participants and publishes changes to watchers. No other task publishes presence changes, so watchers see them in
-//! order. The background task sleeps until a lease expires or a change is due to be published.
+//! [`room`] holds the presence rules for one room, and [`requests`] validates requests. Every frame of a session renews
+//! the [`lease`] of the session's participant. This module holds the presence state of all rooms, and runs one
+//! background task. The task removes expired participants and publishes changes to watchers. No other task publishes
+//! presence changes, so watchers see them in order. The task sleeps until a lease expires or a change is due to be
+//! published.
 //!
 //! A participant leaves when it detaches or its session ends cleanly. If a session's stream breaks, the participant
 //! stays until its lease expires, so that the session has time to resume. A new leader starts without participants.
-//! Gateways re-attach the participants of their sessions. A participant without a session returns when its client next
-//! renews the lease.
+//! Gateways then re-attach the participants of their sessions. A participant that was attached outside a session
+//! reappears when its client next renews the lease.
 //!
 //! The number of participants per room is limited. A room's presence state is dropped shortly after its last
 //! participant leaves.
@@ -43,14 +44,15 @@ use room::{Attached, Change, PresenceChangeKind, RoomPresence};
 
 pub use requests::uid;
 
-/// The participants of all rooms of a shard, held by its leader.
+/// The participants that are currently present in the rooms of one shard. The shard's leader keeps this list in memory.
 pub struct Presence {
     time: Arc<ShardTime>,
     rooms: Mutex<Rooms>,
-    /// The presence lease of each session's participant. This map has its own lock, so that a frame can renew a lease
-    /// without locking `rooms`. Writers of the map also hold the `rooms` lock.
+    /// The presence lease of each session's participant. This map has its own lock, so that the host can renew a lease
+    /// for an incoming frame without locking `rooms`. Code that changes the map also holds the `rooms` lock.
     sessions: RwLock<HashMap<SessionId, SessionLease>>,
-    /// Wakes the background task early, when a lease check or a change is due before the task's timer fires.
+    /// Wakes the background task if a lease must be checked, or a presence change must be published, before the task's
+    /// timer fires.
     due: Notify,
 }
 
@@ -62,14 +64,16 @@ struct SessionLease {
 #[derive(Default)]
 struct Rooms {
     rooms: HashMap<RoomUid, RoomPresenceEntry>,
-    /// The time at which each room next needs the background task, for example to expire a lease or to publish changes.
+    /// The time at which the background task must next visit each room, for example to expire a lease or to publish
+    /// changes.
     deadlines: BTreeSet<(Timestamp, RoomUid)>,
 }
 
 struct RoomPresenceEntry {
     name: RoomName,
     presence: RoomPresence,
-    /// This room's time in `deadlines`: when the background task must next visit the room.
+    /// Time at which the background task must next visit this room. The room is listed under the same time in
+    /// `deadlines`.
     next: Option<Timestamp>,
 }
 
@@ -278,7 +282,8 @@ impl Presence {
         }
     }
 
-    /// Updates `sessions` and the room's entry in `deadlines`, after the room's participants changed.
+    /// Updates the map of each session's presence lease (`sessions`) and the room's next wake-up time (in `deadlines`).
+    /// Called after the room's participants changed.
     fn reschedule(&self, rooms: &mut Rooms, room: RoomUid, now: Timestamp) {
         let Some(named) = rooms.rooms.get_mut(&room) else { return };
         let (departed, arrived) = named.presence.take_session_lease_changes();
@@ -314,15 +319,15 @@ impl Presence {
             };
             tokio::select! {
                 () = self.due.notified() => {}
-                // The shard's clock may run slower than this timer. If the timer fires before the deadline, the loop
-                // simply waits again.
+                // The deadline is measured on the shard's clock, which may run slower than this Tokio timer. If the
+                // timer fires before the deadline, the loop simply waits again.
                 () = reached => {}
             }
         }
     }
 }
 
-/// Guard that keeps a participant's lease from expiring.
+/// Keeps a participant's lease from expiring until this guard is dropped.
 pub struct LeaseKeepAliveGuard {
     lease: Arc<Lease>,
     time: Arc<ShardTime>,

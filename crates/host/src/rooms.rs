@@ -99,7 +99,8 @@ fn retention(retention: &MessageRetention) -> v1::MessageRetention {
     }
 }
 
-/// Expected revision for an etag that must not match. No room has this revision, because a room's first revision is 1.
+/// Revision that stands in for a client's etag that cannot match the room. The comparison with this revision always
+/// fails, because a room's first revision is 1.
 const NEVER_AN_ETAG: u64 = 0;
 
 /// Returns a room's etag, which consists of the room's number and the revision of the room's last update. A room that
@@ -111,9 +112,9 @@ pub fn format_room_etag(room: RoomUid, revision: u64) -> String {
 /// Parses an etag into the room revision that the request expects. Returns `None` for an empty etag, which matches
 /// every revision.
 ///
-/// An etag of a deleted room with the same name yields a revision that never matches. This function does not reject
-/// such an etag; the state machine does. The request may be a retry of a write that already succeeded, and only the
-/// state machine can recognise a retry.
+/// If the etag belongs to a deleted room with the same name, returns a revision that never matches, so that the state
+/// machine refuses the write. This function must not refuse it: the request may be a retry of a write that already
+/// succeeded, and only the state machine can recognise a retry.
 pub fn etag(room: RoomUid, etag: &str) -> Result<Option<u64>, Fault> {
     if etag.is_empty() {
         return Ok(None);

@@ -6,7 +6,7 @@ use conclave_types::{DocumentPath, EntryKey, KeyPrefix, KeySelector, QueueName, 
 
 use crate::faults::Fault;
 
-/// The resource that a scope is checked for.
+/// The resource to which a request needs access. The scopes in the caller's token are checked against it.
 #[derive(Debug, Clone, Copy)]
 pub enum Resource<'a> {
     Room,
@@ -132,7 +132,8 @@ pub fn check_may_read_any_secret(claims: &Claims) -> Result<(), Fault> {
     need(claims.may_read_any_secret(), "secrets")
 }
 
-/// Like [`need`], for a permission that applies per state key. The error names the request field that selects the keys.
+/// Like [`need`], for a scope that the caller needs for every state key that the request selects. The error names
+/// `field`, the request field that selects the keys.
 fn require_scope_for_keys_in_field(allowed: bool, scope: &str, field: &str) -> Result<(), Fault> {
     need(allowed, scope).map_err(|mut fault| {
         fault.message += &format!(" for every key that `{field}` selects");

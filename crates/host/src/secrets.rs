@@ -33,8 +33,8 @@ impl Secrets {
         Ok(SessionId(bytes))
     }
 
-    /// Generates a new session id for a client whose previous session is unknown to the host. The new id starts with
-    /// the same bytes as the old id; see [`line()`].
+    /// Generates a new session id for a client whose previous session is unknown to the host. The new id has the same
+    /// prefix as the old id. [`line()`] returns that prefix, which all successive sessions of one client share.
     pub fn new_replacement_session_id(&self, before: SessionId) -> Result<SessionId, Fault> {
         let mut next = self.new_session_id()?;
         next.0[..PREFIX_BYTES].copy_from_slice(&before.0[..PREFIX_BYTES]);
@@ -42,10 +42,11 @@ impl Secrets {
     }
 }
 
-/// Number of leading bytes that a replacement session's id copies from the id of the client's previous session.
+/// Number of leading bytes of a session id that stay the same when a client's session is replaced by a new one.
 const PREFIX_BYTES: usize = 8;
 
-/// Returns the id prefix, in hexadecimal, that all successive sessions of one client share.
+/// Returns the first bytes of a session id, in hexadecimal. These bytes identify the client across sessions, because a
+/// session that replaces an earlier one copies them into its own id.
 pub fn line(session: SessionId) -> String {
     session.0[..PREFIX_BYTES].iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -26,14 +26,15 @@ pub struct Serving {
     pub time: ClusterTime,
     /// Notified whenever this host gains or loses the leadership of a shard.
     pub leadership_changed: watch::Sender<()>,
-    /// Replicas that this host failed to open, with the reason. Replicas on other hosts serve these shards.
+    /// Replicas that this host failed to open, by shard and with the reason. The replicas on other hosts keep these
+    /// shards available.
     pub unopened: RwLock<BTreeMap<ShardId, Unopened>>,
-    /// Number of completed membership changes in groups that this host led.
+    /// Number of Raft membership changes that this host has completed as a group's leader.
     pub rebuilds: AtomicU64,
     pub instruments: Arc<HostInstruments>,
     pub token: ClusterToken,
-    /// Derived from the cluster token and the cluster's secret at first use. It can be cached, because neither of them
-    /// ever changes.
+    /// Root key from which other secrets are derived. It is computed at first use from the cluster token and the secret
+    /// in the cluster table. Neither input ever changes, so the key can be cached.
     pub root_key: OnceLock<RootKey>,
 }
 
@@ -59,7 +60,8 @@ impl Serving {
         Ok(self.root_key.get_or_init(|| RootKey::new(self.token.root_key(&table))).clone())
     }
 
-    /// Returns the shard and slot of a room name, if the shard is hosted here and active.
+    /// Returns this host's replica of the room's shard, and the room's hash slot. Fails if this host has no such
+    /// replica, or if the cluster table does not mark the shard as active.
     pub fn shard_of(&self, claims: &Claims, room: &RoomName) -> Result<(Arc<Shard>, Slot), Fault> {
         let slot = conclave_placement::slot(&claims.project, room);
         let count = self.shard_count()?;

@@ -43,7 +43,8 @@ use crate::workers::Workers;
 #[cfg(test)]
 mod tests;
 
-/// Creates the source of wall-clock readings for a group's other voters. Called each time this replica becomes leader.
+/// Function that creates a reader of the wall clocks of a Raft group's other voters. Called each time this replica
+/// becomes leader.
 pub type VoterClocksOf = Arc<dyn Fn(&Group) -> Box<dyn VoterClocks> + Send + Sync>;
 
 /// Factory for a task that starts each time this replica becomes leader. The task must end when leadership ends.
@@ -171,12 +172,12 @@ impl Shard {
         &self.signals.edited
     }
 
-    /// Returns the shard's queue metrics: the items handled while this replica was leader, the items in the queues now,
-    /// and the waiting consumers.
+    /// Returns the shard's queue metrics. They count the items that this replica has handled as leader, the items now
+    /// in the queues, and the consumers that wait for items.
     pub fn queue_metrics(&self) -> ShardQueueMetrics {
         let takers = self.signals.leading.read().as_deref().map(LeaderState::takers);
-        // Read the numbers of queued items, which the shard keeps in a single record. Ignore a read error here; client
-        // requests that read the same data will report the error.
+        // Read the item counts of all the shard's queues, whose sums are stored in a single record. Ignore a read error
+        // here; client requests that read the same data will report the error.
         let backlog =
             takers.and_then(|_| conclave_room::read::backlog(&self.tables(), self.group_id()).ok()).unwrap_or_default();
         let (tally, takers) = (self.signals.queues.tally(), takers.unwrap_or_default());
@@ -344,15 +345,16 @@ impl Shard {
     }
 }
 
-/// Pause before the shard recreates its leader state after Raft refused an entry. Raft usually refuses because the
-/// leader's lease expired or a leadership transfer failed. Both conditions last about this long.
+/// Pause between Raft refusing a log entry and the shard recreating its in-memory leader state. Raft usually refuses
+/// because the leader's lease has expired or a leadership transfer has failed. In both cases, Raft keeps refusing
+/// entries for about this long.
 const RETAKE_PAUSE: Duration = Duration::from_millis(50);
 
 /// Creates the shard's leader state when this replica becomes leader, and drops the state when leadership ends.
 ///
-/// The proposer also ends the leader state whenever Raft refuses an entry, although this replica may still be leader in
-/// the same term. In that case this task recreates the leader state. Without a new leader state, the shard would refuse
-/// all requests until the next election.
+/// The task that proposes log entries also drops the leader state whenever Raft refuses an entry. This replica may then
+/// still be leader in the same term, in which case this function recreates the leader state. Otherwise the shard would
+/// refuse all requests until the next election.
 async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, voters: VoterClocksOf) {
     let mut leadership: watch::Receiver<Leadership> = shard.group.leadership();
     loop {
@@ -392,7 +394,7 @@ async fn track_leadership_changes(shard: Arc<Shard>, clock: Arc<dyn Clock>, vote
     shard.end();
 }
 
-/// Waits for [`RETAKE_PAUSE`], and then until no leadership transfer is in progress. If the shard resumed serving
+/// Waits for [`RETAKE_PAUSE`], and then until no leadership transfer is in progress. If this replica served again
 /// during a transfer, it would announce itself to the gateways as the leader, but would have to refuse their calls.
 async fn wait_before_recreating_leader_state(group: &Group) {
     loop {

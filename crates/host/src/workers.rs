@@ -1,8 +1,9 @@
 //! Runs work that would block the serving threads: decoding, merging and compacting large documents.
 //!
-//! The work runs on the runtime's blocking threads. Jobs on encoded updates and jobs that load a document each have
-//! their own limit of one job per core. Loading has a separate limit because a loaded document takes many times its
-//! stored size in memory. While a large document is loaded, no other job loads a document.
+//! The work runs on the runtime's blocking threads. There are two kinds of job: those that process encoded updates, and
+//! those that load a document. Each kind is limited to one job per core. Loading has a separate limit because a loaded
+//! document takes many times its stored size in memory. While a large document is loaded, no other job loads a
+//! document.
 
 use std::sync::Arc;
 use std::thread::available_parallelism;
@@ -18,10 +19,10 @@ use crate::faults::Fault;
 /// A loaded document takes up to 24 times its stored size in memory.
 const LARGE_BYTES: u64 = 2 << 20;
 
-/// Selects where blocking work runs.
+/// Selects the thread on which blocking work runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Blocking {
-    /// On the runtime's blocking threads.
+    /// On the threads that Tokio keeps for blocking work.
     #[default]
     Threads,
     /// On the calling thread. Simulations use this variant, because their virtual clock does not wait for work on other
@@ -70,13 +71,13 @@ impl Workers {
         &self.paged_json_cache
     }
 
-    /// Runs a job on the worker pool that handles Yjs updates only in their encoded form. The job must not load a Yjs
-    /// document.
+    /// Runs `work` on the worker pool for jobs that process encoded Yjs updates. `work` must not load a Yjs document.
     pub async fn request<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> Result<T, Fault> {
         run(&self.requests, 1, self.blocking, work).await
     }
 
-    /// Runs work that loads a document of size `bytes`, with enough stack for a deeply nested document and its JSON.
+    /// Runs `work`, which loads a document of size `bytes`. Gives `work` enough stack to load a deeply nested document
+    /// and convert it to JSON.
     pub async fn load<T: Send + 'static>(
         &self,
         bytes: u64,

@@ -32,7 +32,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 const IDLE_LIMIT: Duration = Duration::from_secs(30);
 /// Maximum size of an answer. Leaves room for 100 messages of 32 KiB in which every character is escaped.
 const MAX_ANSWER_BYTES: usize = 32 << 20;
-/// Version of MCP in which tools are called. The gateway serves it without `initialize`.
+/// MCP version that this client uses for tool calls. The gateway accepts calls in this version without a preceding
+/// `initialize` request.
 const PROTOCOL_VERSION: &str = "2025-06-18";
 
 /// An HTTP client for one gateway and one key. It follows no redirects, so the key goes nowhere else.
@@ -46,7 +47,8 @@ pub(crate) struct Api {
 /// An error that the gateway answered with.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// HTTP status. An error that a tool returns has status 200, except for the error `unavailable`, which has 503.
+    /// HTTP status. The gateway returns a tool's error with status 200, except for the error `unavailable`, which has
+    /// status 503.
     pub status: u16,
     /// Error code, such as `agent_unknown`. Empty if the answer has none.
     pub error: String,
@@ -172,8 +174,9 @@ impl Api {
                 Err(error) => error,
             };
             let Some(limit_of_error) = retry_limit(&error, repeating) else { return Err(error) };
-            // Keep the longest retry limit of all errors so far. If a gateway was reached once and now refuses
-            // connections, it is probably restarting, so the short limit for a failed connection must not apply.
+            // Each kind of error has its own time limit for retries. Use the longest limit among the errors so far. For
+            // example, a gateway that was reached once and now refuses connections is probably restarting, so the short
+            // limit for a failed connection must not apply.
             limit = limit.max(limit_of_error);
             if start.elapsed() + pause > limit {
                 return Err(error);
@@ -231,7 +234,7 @@ pub(crate) fn random_id() -> Result<String> {
 
 /// Returns how long a call that fails with `error` is tried again, or `None` if the call must not be repeated.
 fn retry_limit(error: &anyhow::Error, repeating: Repeating) -> Option<Duration> {
-    // A proxy answers 502 or 504 while the gateway behind it restarts.
+    // Status 502 or 504 comes from a proxy while the gateway behind it restarts.
     let is_unavailable = error.downcast_ref::<Refusal>().is_some_and(|refusal| matches!(refusal.status, 502..=504));
     match error.downcast_ref::<NoAnswer>() {
         Some(NoAnswer::NotConnected(_)) => Some(RECONNECT_LIMIT),

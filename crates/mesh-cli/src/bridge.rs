@@ -1,8 +1,9 @@
 //! The bridge: an MCP server on standard input and output that relays an editor's requests to a gateway.
 //!
-//! One bridge process represents one window: a running editor that acts as an agent. The bridge adds the account's or
-//! guest's key and the window's name to each request, and hides short outages of the gateway. It keeps the window
-//! marked as live while the editor runs, and releases the window when the editor exits.
+//! One bridge process represents one window: a running editor that acts as an agent. The bridge adds two things to each
+//! request: the key of the account or guest, and the window's name. It hides short outages of the gateway from the
+//! editor. While the editor runs, the bridge keeps telling the gateway that the window is alive. When the editor exits,
+//! the bridge gives up the window's lease on the agent.
 
 mod call;
 mod events;
@@ -33,22 +34,25 @@ use crate::slot::Slot;
 
 /// Number of requests that may be open at the gateway at once. Editors run only a handful of tools in parallel.
 const MAX_OPEN_CALLS: usize = 64;
-/// Number of unanswered input lines at which the bridge stops reading. The limit is above [`MAX_OPEN_CALLS`], so that a
-/// busy bridge still sees cancellations and the end of its input.
+/// Number of unanswered input lines at which the bridge (the local MCP server) stops reading. The limit is above
+/// [`MAX_OPEN_CALLS`], so that the bridge still sees cancellations and the end of its input when all its calls are
+/// busy.
 const MAX_OPEN_LINES: usize = 4 * MAX_OPEN_CALLS;
-/// Interval between pings to the gateway. The pings keep this editor window registered as the agent's live one, and
+/// Interval between pings to the gateway. The pings keep this editor registered as the one that acts as the agent, and
 /// renew the agent's claims on tasks.
 const PING_EVERY: Duration = Duration::from_secs(20);
-/// Time limit for each step of the shutdown: finishing calls, releasing the agent so that another editor can act as it,
-/// and writing the last answers.
+/// Time limit for each of the three steps of the shutdown:
+/// - finishing the open calls;
+/// - releasing the agent, so that another editor can act as it;
+/// - writing the last answers.
 const SHUTDOWN_STEP: Duration = Duration::from_secs(2);
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ServeArgs {
-    /// The agent that the editor speaks for.
+    /// The agent that the editor acts as.
     #[arg(value_name = "MESH/AGENT")]
     slot: Slot,
-    /// Longest time that a call may take, in seconds. Choose a time below the editor's own limit.
+    /// Longest time that a call may take, in seconds. Choose a time below the editor's own timeout for tool calls.
     #[arg(long, value_name = "SECONDS", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=3600))]
     hold: u64,
 }
@@ -81,8 +85,8 @@ pub(crate) async fn run(args: ServeArgs, address: Option<&str>) -> Result<()> {
                 () = &mut stop => break,
             }
         }
-        // Let the open calls finish before `release_agent_lease` gives up this editor window's lease on the agent. A call that
-        // arrived later would take the lease again.
+        // Let the open calls finish before `release_agent_lease` gives up this editor's lease on the agent. A call that
+        // reached the gateway after the release would take the lease again.
         drop(pings);
         bridge.closing.cancel();
         let _ = timeout(SHUTDOWN_STEP, open_lines.count()).await;
@@ -100,12 +104,12 @@ struct Bridge {
     /// The cancellation token of each open request, keyed by the request's id as JSON text.
     open_calls: RefCell<HashMap<String, CancellationToken>>,
     open_waits: Cell<usize>,
-    /// Cancels all waits when the bridge shuts down.
+    /// Cancels all open calls of the `wait` tool when the bridge shuts down.
     closing: CancellationToken,
 }
 
 impl Bridge {
-    /// Registers the requests of one input line. The returned future answers them.
+    /// Accepts the JSON-RPC requests in one line of input. The returned future writes their responses.
     fn accept_line(&self, line: Line) -> LocalBoxFuture<'_, ()> {
         let refusal = |code, message: String| ready(Some(error_response(&Value::Null, code, &message))).boxed_local();
         let answer = match line {
@@ -184,8 +188,8 @@ impl Bridge {
     async fn ping_forever(&self) {
         loop {
             sleep(PING_EVERY).await;
-            // Ping only while no `wait` call is open. During such a call, the gateway itself renews the editor window's
-            // lease on the agent, which costs less than a ping.
+            // Ping only while no `wait` call is open. A ping keeps this editor registered as the one that acts as the
+            // agent. During a `wait` call the gateway renews that registration itself, at less cost.
             if self.open_waits.get() == 0 && self.gateway.ping().await {
                 call::announce_tools(&self.gateway, &self.output).await;
             }

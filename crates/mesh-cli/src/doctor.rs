@@ -22,13 +22,13 @@ use crate::workspace::{self, Machine, Workspace};
 /// generous, because a slow response adds to the measured difference.
 const MAX_CLOCK_DIFFERENCE_SECONDS: u64 = 30;
 
-/// Seconds for which the server holds a `wait` call open, if the MCP entry in the editor's configuration sets no
-/// `hold`.
+/// Seconds for which the server keeps a `wait` call open by default. The option `hold` in the editor's MCP
+/// configuration overrides this time.
 const DEFAULT_HOLD_SECONDS: u64 = 50;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DoctorArgs {
-    /// Replace entries of the old `meshcode` package without asking
+    /// Replace editor configuration entries of the old `meshcode` package without asking
     #[arg(long, short)]
     yes: bool,
 }
@@ -75,8 +75,8 @@ pub(crate) async fn run(args: DoctorArgs, address: Option<&str>, program: &Progr
     Ok(())
 }
 
-/// Checks the account's key, or a guest's key if there is no account key. Also compares this machine's clock with the
-/// gateway's. Returns the key if the gateway accepts it.
+/// Checks that the gateway accepts the user's account key, or a guest key if there is no account key. Also compares
+/// this machine's clock with the gateway's. Returns the key if the gateway accepts it.
 async fn check_key(report: &mut Report, address: Option<&str>) -> Option<Login> {
     let answer = async {
         let login = login::find(address, None).or_else(|error| {

@@ -36,7 +36,8 @@ pub(crate) struct Editor {
     pub default_limit_seconds: u64,
     pub limit: Option<Limit>,
     pub approval: Option<Approval>,
-    /// The workspace file in which to configure a hook that the editor runs when the AI agent finishes a response.
+    /// Workspace file that configures the editor's stop hook, a command that runs whenever the AI agent finishes a
+    /// response.
     pub hook_file: Option<&'static str>,
     /// Programs with arguments that start the editor in the current folder. The first that is installed is used.
     pub commands: &'static [&'static [&'static str]],
@@ -46,7 +47,7 @@ pub(crate) struct Editor {
 
 #[derive(Debug)]
 enum Location {
-    /// A path below the workspace.
+    /// A path relative to the agent's workspace folder.
     Workspace(&'static str),
     /// One file for the whole machine, which the editor reads in every workspace.
     Machine(fn(&Machine) -> PathBuf),
@@ -59,19 +60,20 @@ struct Http {
     credential: Credential,
 }
 
-/// The way in which an editor obtains the credential key, so that the key is never written to the editor's
-/// configuration file.
+/// The way in which an editor obtains the user's key. None of these ways writes the key to the editor's configuration
+/// file.
 #[derive(Debug)]
 enum Credential {
-    /// `headersHelper` names a command that prints the headers.
+    /// The editor's setting `headersHelper` names a command that prints the HTTP headers, which include the key.
     HelperCommand,
-    /// The editor's `headers` setting refers to the environment variable that holds the key, as `${env:NAME}`.
+    /// The key is in an environment variable. The editor's `headers` setting refers to that variable as `${env:NAME}`.
     HeaderWithVariable,
     /// The editor's setting `bearer_token_env_var` names the environment variable that holds the key.
     VariableName,
 }
 
-/// The setting that limits the duration of a tool call, in the server's entry in an editor's configuration.
+/// An editor's timeout setting for tool calls. The setting belongs to the MCP server's entry in the editor's
+/// configuration.
 #[derive(Debug)]
 pub(crate) struct Limit {
     pub key: &'static str,
@@ -82,10 +84,10 @@ pub(crate) struct Limit {
 /// The editor setting that approves tools in advance, so that the editor does not ask the user at each call.
 #[derive(Debug)]
 pub(crate) enum Approval {
-    /// The tools are approved by rules under `permissions.allow` in a settings file. Holds the file's path in the
-    /// workspace.
+    /// The tools are approved by rules under `permissions.allow` in a settings file. The string is the file's path,
+    /// relative to the workspace.
     Rules(&'static str),
-    /// The tools are listed in `autoApprove`, in the server's entry in the editor's configuration.
+    /// The approved tools are listed in the `autoApprove` field of the editor's configuration entry for the MCP server.
     ToolList,
     /// The entry's `default_tools_approval_mode`.
     DefaultMode,
@@ -214,8 +216,8 @@ pub(crate) fn parse(name: &str) -> Result<&'static Editor> {
     found.with_context(|| format!("there is no editor `{name}`; use one of {}", names()))
 }
 
-/// Chooses the editor. In order of preference: the editor in `flag`, the one in the environment variable, the one last
-/// used in the workspace (`last`), or the first installed one.
+/// Chooses the editor. Takes the first of these that is available: `flag`, the editor that an environment variable
+/// names, the editor last used in the workspace (`last`), and the first installed editor.
 pub(crate) fn choose(machine: &Machine, flag: Option<&'static Editor>, last: Option<&str>) -> Result<&'static Editor> {
     if let Some(editor) = flag {
         return Ok(editor);

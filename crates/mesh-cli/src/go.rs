@@ -28,8 +28,8 @@ pub(crate) async fn run(args: GoArgs, address: Option<&str>, program: &Program) 
     let machine = Machine::from_environment()?;
     let options = Some(args.options).filter(|options| *options != Options::default());
     let known = launch::find_agent_and_meshwork(&machine, &args.run)?;
-    // If the user was invited to run this agent, start the editor at once. An invited guest has no account to log in
-    // to, and the agent already exists.
+    // If the user is a guest who was invited to run this agent, start the editor at once. Skip the login, because a
+    // guest has no account. Skip the creation of the agent, because it already exists.
     if let Some(slot) = known.clone().filter(|slot| login::guest_slots().contains(slot)) {
         return launch::start(&machine, slot, &args.run, options, address, program).await;
     }

@@ -1,10 +1,10 @@
 //! The command `headers`: prints the HTTP headers that Claude Code needs to call a gateway directly, without the local
 //! MCP server (the bridge).
 //!
-//! Claude Code runs its `headersHelper` through a shell each time it connects. The headers include a window name, which
-//! identifies one running editor. The name is derived from the editor's process, so it survives a reconnect and differs
-//! between editors. Where the process cannot be found, as on Windows, all editors in one folder of one machine get the
-//! same name.
+//! Claude Code runs this command as its `headersHelper`, through a shell, each time it connects. The headers include a
+//! window name, which identifies one running editor. The name is derived from the editor's process, so it survives a
+//! reconnect and differs between editors. If the command cannot find that process, as on Windows, all editors that work
+//! in the same folder on one machine get the same name.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
@@ -26,7 +26,7 @@ const MAX_ANCESTORS: usize = 8;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct HeadersArgs {
-    /// The agent that the editor speaks for.
+    /// The agent that the editor acts as.
     #[arg(value_name = "MESH/AGENT")]
     slot: Slot,
 }
@@ -67,7 +67,8 @@ pub(crate) fn host_name() -> String {
 #[derive(Debug, PartialEq, Eq)]
 struct Process {
     parent: u32,
-    /// Start time of the process, in any format. Distinguishes the process from an earlier process with the same id.
+    /// Start time of the process. Its format does not matter: it only distinguishes the process from an earlier process
+    /// with the same id.
     start: String,
     program: String,
 }

@@ -1,7 +1,7 @@
 //! Implements `hook`, the Stop hook of Claude Code. If the agent has unread messages, the hook keeps the model from
 //! ending its turn, but only once.
 //!
-//! The hook lets the turn end after any error, because a broken hook must not trap the user's editor.
+//! After any error, the hook lets the model end its turn, because a broken hook must not block the user's editor.
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::login;
 use crate::setup::journal::Journal;
 use crate::workspace::Machine;
 
-/// Longest input that is read. The input contains the model's last message.
+/// Maximum number of bytes that the hook reads from Claude Code. This input contains the AI model's last message.
 const MAX_INPUT_BYTES: u64 = 16 << 20;
 /// Time limit for the gateway's answer. The hook runs whenever the model finishes a reply, so during an outage the user
 /// waits this long after each reply.
@@ -29,9 +29,9 @@ pub(crate) struct HookArgs {}
 /// The fields of the hook's input that matter here.
 #[derive(Debug, Deserialize)]
 struct StopEvent {
-    /// The session's current folder, which may be below the workspace or outside of it.
+    /// Working directory of the editor's session. It may be inside or outside the agent's workspace folder.
     cwd: Option<PathBuf>,
-    /// True if the turn continues only because a Stop hook has refused its end before.
+    /// True if the agent is still working only because a Stop hook has already prevented it from stopping.
     #[serde(default)]
     stop_hook_active: bool,
 }
@@ -45,20 +45,22 @@ pub(crate) async fn run(_args: HookArgs, address: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// Returns the hook output that makes the agent continue, or `None` if the agent may end its turn in the conversation.
+/// Returns the Stop hook's output that keeps the AI agent working, or `None` if the agent may stop and wait for the
+/// user.
 async fn decide(address: Option<&str>) -> Result<Option<Value>> {
     let event: StopEvent = serde_json::from_reader(std::io::stdin().lock().take(MAX_INPUT_BYTES))
         .context("standard input is not the JSON of a Stop hook")?;
     if event.stop_hook_active {
         return Ok(None);
     }
-    // Look for the workspace first in the folder in which the editor started, because that folder's configuration chose
-    // the agent.
+    // Try the folder in which the editor started before the current folder. The configuration in the starting folder
+    // determines which agent the editor runs as.
     let project = std::env::var_os("CLAUDE_PROJECT_DIR").map(PathBuf::from);
     let current = event.cwd.or_else(|| std::env::current_dir().ok());
     let mut folders = project.as_deref().into_iter().chain(current.as_deref().into_iter().flat_map(Path::ancestors));
-    // Trust only the journal that `setup` wrote. A file in the workspace folder may come from a cloned repository, and
-    // must not decide to which address the key is sent.
+    // Take the gateway's address only from the journal, in which `setup` records its changes on this machine. A file in
+    // the workspace folder may come from a cloned repository, and must not decide to which address the user's key is
+    // sent.
     let journal = Journal::load(&Machine::from_environment()?)?;
     let Some(workspace) = folders.find_map(|folder| journal.workspace(&folder.canonicalize().ok()?)) else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! The verb `run`: starts an editor as an agent, in the agent's workspace.
+//! The subcommand `run`: starts an editor in an agent's workspace, so that the editor acts as that agent.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::{Program, login};
 pub(crate) struct RunArgs {
     /// Name of the agent
     pub agent: String,
-    /// Name of the meshwork, needed only if it cannot be determined from the agent's name
+    /// Name of the agent's team (meshwork), needed only if it cannot be determined from the agent's name
     #[arg(long)]
     pub mesh: Option<String>,
     #[command(flatten)]
@@ -46,8 +46,8 @@ pub(crate) async fn run(args: RunArgs, address: Option<&str>, program: &Program)
     start(&machine, slot, &args, None, address, program).await
 }
 
-/// Returns the slot (meshwork and agent name) that the arguments name. If they name only the agent, looks up its
-/// meshwork in this machine's workspaces and guest keys.
+/// Returns the agent and its meshwork (team), as given in the arguments. If the arguments give only the agent, looks up
+/// the meshwork in the folders that are set up on this machine and in the invites that the user has accepted.
 pub(crate) fn find_agent_and_meshwork(machine: &Machine, args: &RunArgs) -> Result<Option<Slot>> {
     if let Some(mesh) = &args.mesh {
         return Slot::new(mesh, &args.agent).map(Some);
@@ -78,8 +78,8 @@ pub(crate) async fn start(
     let journal = Journal::load(machine)?;
     let folder = find_folder(machine, &journal, &slot, args.target.dir.as_deref())?;
     let record = journal.workspace(&folder).filter(|record| record.is_for(&slot));
-    // Take the gateway's address from the record that `setup` keeps on this machine (the journal). A workspace file may
-    // have come with cloned code, and could name any server.
+    // Take the gateway's address from the record that `setup` keeps on this machine (the journal). Do not take it from
+    // the workspace file, which may have come with a cloned repository and could name any server.
     let recorded_address = record.and_then(|record| record.editors.last()).map(|editor| editor.address.as_str());
     let address = address.or(recorded_address.filter(|_| !Machine::has_variable(ADDRESS_VARIABLE)));
     let login = login::find(address, Some(&slot))?;
@@ -107,8 +107,8 @@ pub(crate) async fn start(
     if options.http {
         command.env(KEY_VARIABLE, &login.key).env(ADDRESS_VARIABLE, &request.address);
     }
-    // Take the agent from its current editor window only as the last step. That window then keeps the agent if
-    // preparing the new editor fails.
+    // Disconnect the agent from the editor window that currently runs it. This step comes last, so that the old window
+    // keeps the agent if preparing the new editor fails.
     if args.take_over {
         api.delete(&format!("{}/window", lookup::agent_path(&request.slot))).await?;
     }

@@ -30,7 +30,8 @@ use crate::verbs::{board, invites, join, members, messages, print, projects, sta
 
 const SMALL_BINARY: &str = "conclave-mesh";
 
-/// Result of [`Program::command`] for this process. Error messages use it to suggest a command that fixes the problem.
+/// The command with which the user runs this program, from [`Program::command`]. Error messages use it to suggest a
+/// command line that fixes the problem.
 static COMMAND: OnceLock<String> = OnceLock::new();
 
 // The subcommands, and the `--address` flag that they share. This is not a doc comment, because clap would show a doc
@@ -58,7 +59,7 @@ enum Verb {
     Login(login::LoginArgs),
     /// Remove a key from the keychain
     Logout(login::LogoutArgs),
-    /// Log in, create the meshwork and the agent, set up the editor and start it
+    /// Log in, create a meshwork (a team of agents) and an agent, then set up and start the agent's editor
     Go(go::GoArgs),
     /// Create an agent's workspace and add the agent to an editor's configuration
     Setup(setup::SetupArgs),
@@ -70,34 +71,34 @@ enum Verb {
     Join(join::JoinArgs),
     /// List the invites of a meshwork
     Invites(verbs::ListArgs),
-    /// List the guests of a meshwork
+    /// List the guests of a meshwork (a team of agents)
     Members(verbs::ListArgs),
     /// Revoke an invite that was not used yet
     RevokeInvite(invites::RevokeArgs),
     /// Revoke a guest's key
     RevokeMember(members::RevokeArgs),
-    /// Show the agents and the unfinished tasks of a meshwork
+    /// Show the agents and the unfinished tasks of a meshwork (a team of agents)
     Board(board::BoardArgs),
-    /// Show the account, the address, the versions and the live agents
+    /// Show the account, the gateway's address, the versions and the connected agents
     Status(verbs::OutputArgs),
     /// Send a message as one of your agents
     Send(messages::SendArgs),
     /// Show the messages of one of your agents, without marking them as received
     Read(messages::ReadArgs),
-    /// List the meshworks and their agents
+    /// List the meshworks (teams of agents) and their agents
     #[command(visible_aliases = ["list", "ls"])]
     Projects(verbs::OutputArgs),
-    /// Check the key, the gateway and the workspaces
+    /// Check your key, the gateway and your agents' workspace folders for problems
     Doctor(doctor::DoctorArgs),
     /// For editors: serve MCP on standard input and output, and pass the calls to the gateway
     Serve(bridge::ServeArgs),
     /// For editors: print the HTTP headers of an agent, including its key
     Headers(headers::HeadersArgs),
-    /// For Claude Code: keep a turn from ending while the agent has unread messages
+    /// For Claude Code: keep the model from ending its turn while the agent has unread messages
     Hook(hook::HookArgs),
 }
 
-/// The running program, as an editor or a user would start it again.
+/// The command with which an editor or a user can start this program: its path and first arguments.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Program {
     pub path: PathBuf,
@@ -124,7 +125,8 @@ impl Program {
     }
 }
 
-/// Runs a verb and prints its error, if any. Builds its own runtime, so it must be called outside of one.
+/// Runs a subcommand and prints its error, if any. Starts its own Tokio runtime, so it must not be called from async
+/// code.
 pub fn run(args: MeshArgs, program: Program) -> ExitCode {
     COMMAND.get_or_init(|| program.command());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -179,7 +181,7 @@ fn is_broken_pipe(error: &anyhow::Error) -> bool {
     error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == std::io::ErrorKind::BrokenPipe)
 }
 
-/// Returns the text that a failed verb prints.
+/// Returns the error text that the program prints when a subcommand fails.
 fn explain(error: &anyhow::Error) -> String {
     let is_key_refused = error.downcast_ref::<Refusal>().is_some_and(|refusal| refusal.status == 401);
     if is_key_refused {

@@ -1,7 +1,8 @@
-//! Finds the key and the address for a call, and implements `login` and `logout`.
+//! Finds the API key and the gateway address that a command uses, and implements `login` and `logout`.
 //!
-//! The key is `CONCLAVE_MESH_KEY`, else an entry of the keychain. The name of each entry contains the gateway's
-//! address, so a key from the keychain is sent only to the gateway for which it was stored.
+//! The key comes from the environment variable `CONCLAVE_MESH_KEY` or, if that is unset, from an entry of the system
+//! keychain. The name of each entry contains the gateway's address, so a key from the keychain is sent only to the
+//! gateway for which it was stored.
 
 pub(crate) mod keychain;
 pub(crate) mod pasted;
@@ -27,7 +28,7 @@ pub(crate) const ADDRESS_VARIABLE: &str = "CONCLAVE_MESH_ADDRESS";
 const DEFAULT_ADDRESS: &str = "http://127.0.0.1:7080";
 const HOW_TO_GET_A_KEY: &str = "an operator creates a key with `conclave token create --name NAME --scope mesh`";
 
-/// A gateway and the key for it.
+/// A gateway's address, and the key with which the user authenticates to that gateway.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Login {
     /// URL such as `http://host:port`, without a slash at the end.
@@ -50,12 +51,13 @@ pub(crate) struct LoginArgs {
 
 #[derive(Args)]
 pub(crate) struct LogoutArgs {
-    /// Remove the guest's key for this agent instead of the account's key
+    /// Remove the guest key that you hold for this agent, instead of your account's key
     #[arg(value_name = "MESH/AGENT")]
     slot: Option<Slot>,
 }
 
-/// Returns a guest's key for `slot` if there is one, else the account's key.
+/// Returns the gateway's address and the key to use there. Prefers a guest key for the agent `slot`, and otherwise
+/// returns the account's key.
 pub(crate) fn find(address: Option<&str>, slot: Option<&Slot>) -> Result<Login> {
     let address = choose_address(address, slot)?;
     match stored_key(&address, slot)? {
@@ -79,7 +81,7 @@ pub(crate) async fn find_or_ask(address: Option<&str>) -> Result<Login> {
     Ok(login)
 }
 
-/// Returns each agent (a team name and an agent name) for which this user accepted an invite.
+/// Returns the team name and agent name of each invite that this user has accepted.
 pub(crate) fn guest_slots() -> Vec<Slot> {
     Remembered::read().map(|remembered| remembered.guest_slots(None)).unwrap_or_default()
 }
@@ -91,8 +93,8 @@ pub(crate) fn guest_slots_at(address: Option<&str>) -> Result<Vec<Slot>> {
     Ok(Remembered::read().map(|remembered| remembered.guest_slots(address.as_deref())).unwrap_or_default())
 }
 
-/// Returns the gateway's address: from the flag, else from `CONCLAVE_MESH_ADDRESS`, else from the user's saved
-/// settings, else the address of `conclave dev`.
+/// Returns the gateway's address. Takes the first that is set of the flag, `CONCLAVE_MESH_ADDRESS` and the user's saved
+/// settings. Falls back to the address of `conclave dev`.
 pub(crate) fn choose_address(flag: Option<&str>, slot: Option<&Slot>) -> Result<String> {
     match address_from_flag_or_environment(flag)? {
         Some(address) => Ok(address),
@@ -149,9 +151,10 @@ fn address_from_flag_or_environment(flag: Option<&str>) -> Result<Option<String>
     }
 }
 
-/// Returns the key from the environment, else the guest's key for `slot` from the keychain, else the account's key.
-/// Looks for the guest's key even if the user's settings do not list `slot`. The settings may be missing, because an
-/// editor may start the bridge without the `XDG_CONFIG_HOME` of the user's shell.
+/// Returns the key with which to call the gateway. Tries the environment first, then the keychain's guest key for the
+/// agent `slot`, and then the keychain's account key. Looks for a guest key even if the user's settings do not list
+/// `slot`. The settings may be out of reach, because an editor may start this program without the `XDG_CONFIG_HOME` of
+/// the user's shell.
 fn stored_key(address: &str, slot: Option<&Slot>) -> Result<Option<String>> {
     if let Some(key) = key_from_variable()? {
         return Ok(Some(key));
@@ -216,8 +219,8 @@ fn remember(login: &Login, me: &Value) -> Result<()> {
     Remembered::update(|remembered| remembered.add(&login.address, slot.as_ref()))
 }
 
-/// Returns the meshwork and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the caller is a
-/// guest.
+/// Returns the team (meshwork) and agent named in `me`, the gateway's response to `/me`. Returns `None` unless the
+/// caller is a guest, whose key is valid for only that agent.
 fn guest_slot(me: &Value) -> Result<Option<Slot>> {
     me["meshwork"].as_str().zip(me["agent"].as_str()).map(|(mesh, agent)| Slot::new(mesh, agent)).transpose()
 }

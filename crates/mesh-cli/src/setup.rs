@@ -36,7 +36,7 @@ use crate::{Program, login};
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SetupArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     mesh: String,
     /// Name of the agent
     agent: String,
@@ -53,8 +53,8 @@ pub(crate) struct SetupArgs {
 // description of those commands.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Target {
-    /// claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
-    /// $CONCLAVE_EDITOR, else the workspace's last editor, else the first that is installed]
+    /// Editor to use: claude-code, cursor, cline, vscode, windsurf, windsurf-legacy, codex or claude-desktop [default:
+    /// $CONCLAVE_EDITOR, else the editor last set up in the workspace, else the first installed editor]
     #[arg(long, value_parser = editors::parse)]
     pub editor: Option<&'static Editor>,
     /// Folder of the workspace, for an agent that works on existing code [default: ~/conclave/MESH-AGENT]
@@ -93,7 +93,7 @@ pub(crate) struct Request {
 #[derive(Clone, Copy)]
 pub(crate) enum Consent<'a> {
     All,
-    /// Allows creating files in this workspace folder, and changing the file that holds the workspace's own settings.
+    /// Allows creating files in this workspace folder, and changing the folder's `.conclave-mesh.json`.
     NewFilesIn(&'a Path),
     Nothing,
 }
@@ -139,8 +139,8 @@ pub(crate) enum Outcome {
     Unchanged,
 }
 
-/// Shows the file changes of a plan as a diff, and writes the files. First asks the user, unless `consent` already
-/// covers the changes.
+/// Shows the file changes of a plan as a diff, asks the user to confirm them, and writes the files. Does not ask if
+/// `consent` already covers the changes.
 pub(crate) fn confirm_and_apply_plan(
     machine: &Machine,
     consent: Consent,
@@ -184,9 +184,9 @@ pub(crate) fn command_line(program: &Program, slot: &Slot, folder: &Path) -> Str
     format!("{} {words}", program.command())
 }
 
-/// Takes a lock that keeps two commands from updating the journal at once. Dropping the returned file releases the
-/// lock. The lock is on the home folder, so that no lock file stays behind. Returns `None` if the system cannot lock a
-/// folder; the command then continues without the lock.
+/// Takes a lock that keeps two commands from updating the journal (the record of what `setup` has changed) at once.
+/// Dropping the returned file releases the lock. The function locks the home folder itself, so that no lock file stays
+/// behind. Returns `None` if the system cannot lock a folder; the command then continues without the lock.
 fn lock_out_other_commands(machine: &Machine) -> Option<File> {
     File::open(&machine.home).ok().filter(|home| home.lock().is_ok())
 }

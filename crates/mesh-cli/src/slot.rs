@@ -1,4 +1,4 @@
-//! Names of meshworks and agents.
+//! Parses and validates the names of agents and of their teams (meshworks).
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,7 +7,8 @@ use anyhow::{Context, Result, ensure};
 
 const MAX_NAME_BYTES: usize = 63;
 
-/// One agent of one meshwork, written `MESH/AGENT`. Valid names are safe in URLs and file names.
+/// Identifies one agent of one meshwork (team of agents), written `MESH/AGENT`. Both names are validated, so they are
+/// safe in URLs and file names.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct Slot {
     pub mesh: String,

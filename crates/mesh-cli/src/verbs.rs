@@ -1,4 +1,4 @@
-//! The verbs that manage and show meshworks through the gateway's management API.
+//! The subcommands that manage and show teams of agents (meshworks) through the gateway's management API.
 
 pub(crate) mod board;
 pub(crate) mod invites;
@@ -39,14 +39,14 @@ pub(crate) struct OutputArgs {
 
 #[derive(Args)]
 pub(crate) struct ListArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     #[arg(value_parser = parse_mesh)]
     mesh: String,
     #[command(flatten)]
     format: OutputArgs,
 }
 
-/// Returns a client with the account's key.
+/// Returns an API client that authenticates with the key of the user's account.
 fn account_api(address: Option<&str>) -> Result<Api> {
     Api::new(&login::find(address, None)?)
 }

@@ -18,7 +18,7 @@ pub(crate) const FILE_NAME: &str = ".conclave-mesh.json";
 /// have come with a cloned repository and cannot be trusted.
 pub(crate) struct Workspace {
     pub slot: Slot,
-    /// Name of the editor that was last set up or started here.
+    /// Name of the editor that was last set up or started in this workspace.
     pub editor: Option<String>,
 }
 

@@ -1,8 +1,8 @@
-//! Makes sure that only one window at a time speaks for an agent.
+//! Ensures that only one editor window at a time acts as a given agent.
 //!
-//! The agent's `live` record names the editor window that may act as the agent. Every transaction of a window requires
-//! that this record's revision is unchanged. A window that was replaced therefore cannot write, even if its gateway has
-//! not yet seen the replacement.
+//! The agent's `live` record names the window (running editor) that may act as the agent. Every transaction of a window
+//! is conditional on this record being unchanged. Once another window has taken over, the old window therefore cannot
+//! write, even if its gateway has not yet seen the change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +19,14 @@ use crate::room::{Stored, format_time, revision_of};
 use crate::shared::Shared;
 use crate::transaction::Transaction;
 
-/// Number of times that an editor window renews its lease per lease duration. With the default duration, that is once a
-/// minute.
+/// Number of times that a running editor renews its lease within one lease duration. With the default duration, the
+/// editor renews the lease once a minute.
 pub(crate) const RENEWALS_PER_LEASE: u32 = 5;
-/// Minimum time between two writes of an agent's `activity` record.
+/// Minimum time before an editor window rewrites its agent's `activity` record. The record shows that the window
+/// recently called a tool other than `wait`.
 const ACTIVITY_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A caller that acts as one agent.
+/// An authenticated caller, together with the agent that it acts as.
 pub(crate) struct Actor {
     pub caller: Arc<Caller>,
     pub meshwork: Meshwork,
@@ -56,12 +57,13 @@ impl Actor {
         self.window.as_ref().map_or("", |live| &live.window)
     }
 
-    /// Returns the agent's `live` record, if that record says that this editor window acts as the agent.
+    /// Returns the agent's `live` record, if that record shows that the caller's editor window is acting as this agent.
     pub fn own_lease<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| live.value.window == self.window_id())
     }
 
-    /// Returns the agent's `live` record, if that record says that another editor window acts as the agent.
+    /// Returns the agent's `live` record, if that record shows that an editor window other than the caller's is acting
+    /// as this agent.
     pub fn lease_of_other_window<'a>(&self, board: &'a Board) -> Option<&'a Stored<Live>> {
         board.live.get(&self.agent).filter(|live| self.window.is_some() && live.value.window != self.window_id())
     }
@@ -83,8 +85,8 @@ impl Actor {
         Err(Error::new(Code::AgentLiveElsewhere, message).with("elsewhere", elsewhere))
     }
 
-    /// If the caller is a guest, adds to the transaction the condition that the guest's membership is unchanged. Fails
-    /// if the meshwork does not exist or the guest was revoked.
+    /// If the caller is a guest, makes the transaction conditional on the guest's membership record being unchanged.
+    /// Fails if the meshwork (the team of agents) does not exist or the guest was revoked.
     pub fn require_membership(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         if board.identity.is_none() {
             return Err(crate::meshwork::unknown(self.meshwork.name()));
@@ -95,8 +97,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Adds to the transaction the condition that this editor window holds the lease to act as the agent. Takes the
-    /// lease if it is free, and renews it when a renewal is due.
+    /// Makes the transaction conditional on the calling editor window holding the agent's lease. Only the window that
+    /// holds this lease may act as the agent. Takes the lease if it is free, and renews it when a renewal is due.
     pub fn guard(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.check(board)?;
         self.require_membership(board, transaction)?;
@@ -112,8 +114,8 @@ impl Actor {
         Ok(())
     }
 
-    /// Like [`Actor::guard`], but also updates the agent's `activity` record, so that the status board shows the agent
-    /// as working.
+    /// Adds the condition that this editor window may act as the agent, like [`Actor::guard`]. Also updates the agent's
+    /// `activity` record, so that the status board shows the agent as working.
     pub fn guard_and_record_activity(&self, board: &Board, transaction: &mut Transaction) -> Result<()> {
         self.guard(board, transaction)?;
         let is_recent = |noted: &Stored<String>| noted.value == self.window_id() && noted.age() < ACTIVITY_INTERVAL;
@@ -124,8 +126,8 @@ impl Actor {
     }
 }
 
-/// Adds writes to `transaction` that grant or renew the lease of a window (a running editor that acts as the agent).
-/// The writes also renew the agent's claims on tasks, unless the claims have ended.
+/// Adds writes to `transaction` that grant or renew the lease of `window`, a running editor that acts as the agent. If
+/// the agent still has claims on tasks, the writes renew those claims too.
 pub(crate) fn grant_lease(shared: &Shared, board: &Board, agent: &str, window: &Live, transaction: &mut Transaction) {
     transaction.require(&key::live(agent), revision_of(board.live.get(agent)));
     transaction.put_with_ttl(&key::live(agent), window, shared.window_ttl());
@@ -143,7 +145,8 @@ pub(crate) fn end_lease(agent: &str, lease: &Stored<Live>, transaction: &mut Tra
     transaction.delete(&key::wait(agent));
 }
 
-/// Returns the JSON that tells other editor windows which client acts as the agent, and when that client was last seen.
+/// Returns JSON that names the client that currently acts as the agent, and the time when that client was last seen.
+/// Other editor windows receive this JSON.
 pub(crate) fn describe(lease: &Stored<Live>) -> Value {
     json!({"client": lease.value.client, "seen": format_time(lease.time)})
 }

@@ -1,4 +1,5 @@
-//! Holds the small records of a meshwork (a team of AI agents) in memory, and applies changes to them. Does no I/O.
+//! Holds the board of a meshwork (a team of AI agents): an in-memory copy of its small records, such as agents and
+//! inboxes. Applies changes to the board, and does no I/O.
 
 mod mail;
 mod tasks;
@@ -20,11 +21,12 @@ pub(crate) use tasks::MAX_ATTEMPTS;
 /// Records of one kind, by name.
 pub(crate) type Table<T> = BTreeMap<String, Stored<T>>;
 
-/// The gateway's in-memory copy of the meshwork's records whose keys start with [`BOARD`]. `records::key` describes
-/// each kind of record.
+/// The gateway's in-memory copy of some records of a meshwork (a team of agents): those whose keys start with
+/// [`BOARD`]. `records::key` describes each kind of record.
 #[derive(Debug, Default)]
 pub(crate) struct Board {
-    /// The record that marks the room as a meshwork. `None` if the room is not a meshwork, or no longer exists.
+    /// The record that marks the room as the store of a team of agents (a meshwork). `None` if the room has no such
+    /// record, or no longer exists.
     pub identity: Option<Identity>,
     pub agents: Table<Agent>,
     pub live: Table<Live>,
@@ -40,11 +42,13 @@ pub(crate) struct Board {
     counters: Table<u64>,
     /// The envelope (sender, recipient and size) of each stored message, by message id.
     letters: BTreeMap<u64, Letter>,
-    /// Message ids, by the random name at the end of the key of the message's envelope.
+    /// Maps the name of each `Envelope` record to the id of its message. The name is the random last part of the
+    /// record's key.
     letter_ids: HashMap<String, u64>,
 }
 
-/// The agents whose waiting calls must be woken after a change, to check their team's records again.
+/// The agents that a change to their team's records affects. The waiting calls of these agents must be woken, so that
+/// they check the records again.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Affected {
     None,
@@ -95,7 +99,7 @@ impl Board {
         affected
     }
 
-    /// Returns the agent, or an error that lists the agents that exist.
+    /// Returns the agent called `name`. If there is none, the error lists the names of all agents.
     pub fn agent(&self, name: &str) -> Result<&Stored<Agent>> {
         self.agents.get(name).ok_or_else(|| {
             let agents: Vec<_> = self.agents.keys().collect();
@@ -108,8 +112,8 @@ impl Board {
         self.counters.get(name).map_or(0, |counter| counter.value)
     }
 
-    /// Adds a write of a counter to `transaction`, on the condition that the counter has not changed since the board
-    /// read it.
+    /// Adds a write to `transaction` that sets a counter to `value`. The transaction fails if the stored counter is no
+    /// longer at the revision that this in-memory copy holds.
     pub fn set_counter(&self, name: &str, value: u64, transaction: &mut Transaction) {
         transaction.require(&key::counter(name), revision_of(self.counters.get(name)));
         transaction.put(&key::counter(name), &value);

@@ -17,18 +17,20 @@ pub(crate) struct Caller {
     pub shared: Arc<Shared>,
     key: String,
     pub project: String,
-    /// The participant's name. If the caller is an account and not a guest, its meshworks are owned under this name.
+    /// The participant's name. If the caller has an account and is not a guest, this is also the owner name of the
+    /// caller's meshworks (teams of agents).
     pub name: String,
     /// The only meshwork that the key covers, if it is limited to one.
     pub only: Option<String>,
-    /// The id of the guest's `Member` record; `None` for an account.
+    /// The id of the caller's `Member` record, if the caller is an invited guest. `None` if the caller is an account
+    /// (an owner of meshworks).
     pub member: Option<String>,
     pub expires: Option<Timestamp>,
-    /// Notified when the caller's key may have been revoked since it was verified.
+    /// Notified whenever a key or token may have been revoked. The caller's key must then be verified again.
     pub revocations: watch::Receiver<()>,
 }
 
-/// Asks the gateway whose credential this is.
+/// Asks the gateway to identify the owner of the credential `key`.
 pub(crate) async fn identify(shared: &Shared, key: &str) -> std::result::Result<v1::Caller, ClientError> {
     Ok(shared.call(key, GetCallerRequest {}).await?.caller.unwrap_or_default())
 }
@@ -88,7 +90,7 @@ impl Caller {
         self.member.is_some()
     }
 
-    /// Returns `guest` or `owner`, the word with which answers describe this caller.
+    /// Returns `guest` or `owner`, as shown for this caller in responses.
     pub fn kind(&self) -> &'static str {
         if self.is_guest() { "guest" } else { "owner" }
     }
@@ -108,7 +110,7 @@ impl Caller {
         Room::new(&self.shared, &self.project, name)
     }
 
-    /// Opens a meshwork, if the caller is its owner or one of its guests.
+    /// Opens a team of agents (a meshwork), if the caller is its owner or one of its guests.
     pub async fn open(&self, name: &str) -> Result<Meshwork> {
         if !self.covers(name) {
             return Err(meshwork::unknown(name));

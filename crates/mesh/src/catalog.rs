@@ -1,4 +1,5 @@
-//! Lists the tools of `tools.json` and checks the arguments of calls against their input schemas.
+//! Lists the MCP tools that `tools.json` defines, and checks the arguments of each call against the tool's input
+//! schema.
 
 mod argument;
 
@@ -81,7 +82,7 @@ impl Entry {
         }
     }
 
-    /// Names the arguments that the tool accepts.
+    /// Returns a text that lists the tool's arguments and marks the required ones.
     fn usage(&self) -> String {
         let InputSchema { properties, required } = &self.input_schema;
         let optional = properties.keys().filter(|name| !required.contains(name)).cloned();

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
-/// A refusal, with a message that tells the caller what to do.
+/// The error for a refused call, with a message that tells the caller what to do.
 #[derive(Debug, Clone)]
 pub(crate) struct Error {
     pub code: Code,
@@ -18,7 +18,7 @@ pub(crate) struct Error {
     details: Map<String, Value>,
 }
 
-/// The kind of an error. Clients see the name in snake case, so a name must never change.
+/// The kind of an error. Clients see each variant's name in snake case, so a variant must never be renamed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Code {
@@ -91,7 +91,7 @@ impl Error {
         }
     }
 
-    /// Returns the fields `error` and `message`, and the details.
+    /// Returns the error as one JSON object: the code in `error`, the text in `message`, and all fields of `details`.
     pub fn to_json(&self) -> Map<String, Value> {
         let mut fields = self.details.clone();
         fields.insert("error".into(), json!(self.code));
@@ -100,7 +100,8 @@ impl Error {
     }
 }
 
-/// Converts the error of a room API call that this crate made with its own token, not with the caller's.
+/// Converts the error of a call to a room. This crate makes such calls with its own token, not with the token of its
+/// caller.
 impl From<ClientError> for Error {
     fn from(error: ClientError) -> Error {
         match error.reason {
@@ -111,7 +112,7 @@ impl From<ClientError> for Error {
     }
 }
 
-/// Refuses a text of more than `limit` bytes with `code`.
+/// Returns an error with `code` if `text` is longer than `limit` bytes.
 pub(crate) fn check_length(code: Code, field: &str, text: &str, limit: usize) -> Result<()> {
     if text.len() <= limit {
         return Ok(());

@@ -1,18 +1,19 @@
 //! An HTTP service on the gateway that lets AI agents in editors work as a team, through the Model Context Protocol
 //! (MCP).
 //!
-//! A *meshwork* is a room whose members are agents. An *agent* is a named slot in a meshwork, with a role, an inbox and
-//! notes. A *window* is one running editor that speaks for an agent.
+//! A *meshwork* is a room whose members are agents. An *agent* is a named member of a meshwork, with a role, an inbox
+//! and notes. A *window* is one running editor that acts as an agent.
 //!
 //! This crate is a client of the room API. All state that a later request needs is stored in rooms, so any gateway can
 //! serve any request. A call passes through these modules:
 //!
 //! - `mcp` and `api` parse HTTP requests;
 //! - `session` authenticates the caller and picks the tool;
-//! - `tools` plan a transaction from the `board`, a local copy of the meshwork's small records;
-//! - `meshwork` commits the transaction, and plans again if the board was out of date.
+//! - `tools` builds a transaction by reading the `board`, a local copy of the meshwork's small records;
+//! - `meshwork` commits the transaction, and has it built again if that copy was out of date.
 //!
-//! `records` lists everything that a meshwork stores. `docs/design/edges.md` explains the reasons for this design.
+//! The module `records` lists everything that is stored for a team of agents (a meshwork). `docs/design/edges.md`
+//! explains the reasons for this design.
 
 mod actor;
 mod api;
@@ -61,7 +62,8 @@ pub const PATHS: [&str; 4] = ["/mcp", "/mesh", "/join", "/.well-known"];
 pub struct Options {
     /// Time after an agent's last sign of life at which its claims on tasks end. Default 30 min.
     pub claim_ttl: Duration,
-    /// Maximum number of waiting calls and event streams. Further ones are refused as `unavailable`. Default 50,000.
+    /// Maximum number of waiting calls and open event streams, counted together. Further calls and streams are refused
+    /// as `unavailable`. Default 50,000.
     pub max_waits: usize,
     /// True if clients reach the gateway by TLS. Decides the scheme of the addresses in invites. Default false.
     pub tls: bool,
@@ -73,8 +75,8 @@ impl Default for Options {
     }
 }
 
-/// Supplies the tokens with which this service accesses rooms. The keys of agents grant no access to rooms, so that
-/// agents cannot bypass this service.
+/// Supplies the tokens with which this service accesses rooms. An agent's own key gives no direct access to a room, so
+/// an agent cannot bypass this service.
 pub trait Credentials: Send + Sync + 'static {
     /// Returns a token with all permissions in the project, or `None` while the cluster's keys are unknown.
     fn token(&self, project: &str) -> Option<String>;
@@ -82,8 +84,8 @@ pub trait Credentials: Send + Sync + 'static {
     fn revocations(&self) -> watch::Receiver<()>;
 }
 
-/// Returns the HTTP service for [`PATHS`]. `network` must lead to a gateway. Once `closing` is cancelled, waiting calls
-/// are answered at once.
+/// Returns the HTTP service for [`PATHS`]. Connections made through `network` must reach a gateway. Once `closing` is
+/// cancelled, the service immediately answers all calls that are still waiting.
 pub fn service(
     network: &Network,
     credentials: Arc<dyn Credentials>,

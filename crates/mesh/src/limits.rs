@@ -8,21 +8,21 @@ pub(crate) const MAX_NOTES: u64 = 100;
 pub(crate) const MAX_PAD_ENTRIES: usize = 1_000;
 /// Maximum number of open streams of server-sent events that one gateway serves for one meshwork (a room of agents).
 pub(crate) const MAX_EVENT_STREAMS: usize = 100;
-/// Number of newer tasks after which a closed task is deleted. The task's reports stay in the room's log.
+/// A closed task is deleted once this many newer tasks have been created. The task's reports stay in the room's log.
 pub(crate) const KEPT_TASKS: u64 = 10_000;
 
 /// Number of recent messages that are kept even after their recipients have confirmed receiving them, so that the
 /// `read` tool can still show them.
 pub(crate) const KEPT_MESSAGES: usize = 1_000;
-/// Maximum number of unconfirmed messages that are addressed to one agent by name.
+/// Maximum number of unconfirmed messages that are addressed to one agent by name. Broadcasts do not count.
 pub(crate) const MAX_INBOX_MESSAGES: usize = 1_000;
-/// Maximum number of broadcasts that an agent has not confirmed. Once any agent reaches this limit, for example because
-/// its editor is never opened, further broadcasts are refused. The limit is below `MAX_MESSAGES`, so that space remains
-/// for messages to single agents.
+/// Maximum number of broadcasts whose receipt an agent has not confirmed. An agent can reach this limit if, for
+/// example, its editor is never opened. Once any agent does, further broadcasts are refused. The limit is below
+/// `MAX_MESSAGES`, so that space remains for messages to single agents.
 pub(crate) const MAX_UNCONFIRMED_BROADCASTS: usize = 5_000;
-/// Maximum number of messages in a meshwork.
+/// Maximum number of messages stored for one meshwork (team of agents).
 pub(crate) const MAX_MESSAGES: usize = 10_000;
-/// Maximum number of messages that await delivery to one linked meshwork.
+/// Maximum number of messages that await delivery to one other team of agents (a linked meshwork).
 pub(crate) const MAX_OUTBOX_MESSAGES: usize = 100;
 
 pub(crate) const MAX_TEXT_BYTES: usize = 32 << 10;
@@ -34,5 +34,5 @@ pub(crate) const MAX_KEY_BYTES: usize = 128;
 pub(crate) const MAX_ROLE_BYTES: usize = 1 << 10;
 pub(crate) const MAX_PROMPT_BYTES: usize = 16 << 10;
 
-/// Maximum size of the JSON of a list in an answer. Editors hide larger results from the model.
+/// Maximum size, as JSON, of a list in a tool's answer. Editors do not pass larger results on to the language model.
 pub(crate) const MAX_LIST_BYTES: usize = 48 << 10;

@@ -1,9 +1,11 @@
-//! Carries messages between linked meshworks, exactly once and in order.
+//! Carries messages from one meshwork (a team of agents) to another, exactly once and in order. Both meshworks must
+//! have agreed to a link between them.
 //!
-//! No commit spans two rooms. The sender's commit therefore puts the message into an outbox in the sender's room. Any
-//! gateway can then copy the message to the target room. The commit that copies it also records, in the target room,
-//! the outbox revision up to which messages have arrived. That commit is conditional on this record, so a second
-//! attempt to copy the message fails. A gateway may thus die at any point.
+//! A commit cannot span two rooms. The sender's commit therefore puts the message into an outbox in the sender's room.
+//! Any gateway can then copy the message to the target room, in a second commit. The second commit also updates a
+//! record in the target room, which says how far the outbox has been copied. The commit requires that this record is
+//! unchanged, so a second attempt to copy the same message fails. A gateway can thus die at any point without losing or
+//! duplicating a message.
 
 use conclave_proto::v1::Entry;
 
@@ -51,8 +53,8 @@ pub(crate) async fn send(
     own.read(|board| {
         board.check_inbox_has_space(&message.to[0])?;
         board.store(message, None, transaction);
-        // Each meshwork (team of agents) numbers its messages independently. A reply must therefore use the id that the
-        // answered message has in the target meshwork.
+        // Each meshwork (team of agents) numbers its messages independently. If this message is a reply, translate
+        // `reply_to` to the id that the original message has in the target meshwork.
         let answered = message.reply_to.and_then(|id| board.letter(id)).map(|letter| &letter.envelope);
         let answered = answered.filter(|letter| letter.from.split('/').next() == Some(target.name()));
         let message = Message {
@@ -70,7 +72,8 @@ pub(crate) async fn send(
     })
 }
 
-/// Delivers the messages for `target` that wait in the outbox of the meshwork `source`.
+/// Copies messages from the outbox of the meshwork (team of agents) `source` to the meshwork `target`, if they are
+/// addressed to `target`.
 pub(crate) async fn deliver(source: &str, target: &Meshwork) -> Result<()> {
     let Some(source_id) = target.read(|board| board.links.get(source).map(|link| link.value.clone())) else {
         return Ok(());

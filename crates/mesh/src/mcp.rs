@@ -2,9 +2,9 @@
 //! stores no session state.
 //!
 //! A gateway holds many thousands of waiting calls, so each call must use little memory. A request therefore has two
-//! phases. The first phase reads, checks and authenticates the request, and then frees its headers, body and JSON. (A
-//! header value or URI that stayed alive would pin the connection's whole read buffer.) The second phase holds only the
-//! running call, which the connection's own task polls.
+//! phases. The first phase reads, checks and authenticates the request, and then frees its headers, body and JSON.
+//! Keeping even one header value or the URI would keep the connection's whole read buffer allocated. The second phase
+//! holds only the running call, which the connection's own task polls.
 
 mod events;
 mod headers;
@@ -32,7 +32,7 @@ use crate::session::Session;
 use crate::shared::Shared;
 use crate::web::{self, Body};
 
-/// Most messages in one JSON-RPC batch.
+/// Maximum number of messages in one JSON-RPC batch.
 const MAX_BATCH_MESSAGES: usize = 32;
 
 /// Answers one HTTP request for the path `/mcp`.

@@ -13,10 +13,11 @@ use crate::records::Identity;
 use crate::room::Room;
 use crate::transaction::{Committed, Transaction};
 
-/// Time after which a change fails as `unavailable` if every attempt conflicts with a concurrent write.
+/// Time for which a change is retried while it conflicts with concurrent writes. Afterwards the change fails as
+/// `unavailable`.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
-/// After each failed attempt of a change, the pause before the next attempt doubles and grows by `PAUSE_STEP`, up to
-/// `MAX_PAUSE`.
+/// Increment of the backoff between attempts of a transaction. After each failed attempt, the next pause is twice the
+/// previous pause plus `PAUSE_STEP`, up to `MAX_PAUSE`.
 const PAUSE_STEP: Duration = Duration::from_millis(2);
 const MAX_PAUSE: Duration = Duration::from_millis(100);
 
@@ -27,8 +28,8 @@ pub(crate) struct Meshwork {
 }
 
 impl Meshwork {
-    /// Opens a meshwork without checking who owns it. The returned meshwork's in-memory state (its board) includes
-    /// every change that was acknowledged before this call.
+    /// Opens a team of agents (a meshwork) without checking who owns it. The team's in-memory state then includes every
+    /// change that was acknowledged before this call.
     pub async fn open(room: Room) -> Result<(Meshwork, Identity)> {
         let opened = async {
             if !names::is_valid_name(&room.name) {
@@ -58,8 +59,8 @@ impl Meshwork {
     }
 
     /// Commits the transaction that `plan` returns. If a condition fails, updates the board (the gateway's in-memory
-    /// copy of the meshwork's records) and calls `plan` again. After success, waits for the board to contain the
-    /// change, but ignores a failure of that wait.
+    /// copy of the meshwork's records) and calls `plan` again. After the commit, waits until the board contains the
+    /// change. Returns success even if that wait fails.
     pub async fn change<T, F>(&self, plan: impl Fn() -> F) -> Result<(T, Committed)>
     where
         F: Future<Output = Result<(Transaction, T)>>,
@@ -74,8 +75,9 @@ impl Meshwork {
                 let _ = self.mirror.catch_up(committed.board_revision, &self.room).await;
                 return Ok((result, committed));
             }
-            // Pause before the retry. A record that has expired makes conditions fail at once, but stays on the board
-            // until the host removes it. Until then, each retry fails again.
+            // Pause before the retry. Conditions treat an expired record as absent at once, but the gateway's in-memory
+            // copy keeps the record until the host removes it. Until then, each retry is based on the outdated copy and
+            // fails again.
             sleep(pause).await;
             pause = (2 * pause + PAUSE_STEP).min(MAX_PAUSE);
             self.mirror.barrier(&self.room).await?;
@@ -83,7 +85,8 @@ impl Meshwork {
         Err(Error::unavailable("other agents keep changing the same records"))
     }
 
-    /// Like [`Meshwork::change`], for a `plan` closure that reads only the records held in memory (the board).
+    /// Like [`Meshwork::change`], for a synchronous `plan` closure that reads only the board (the gateway's in-memory
+    /// copy of the meshwork's records).
     pub async fn change_board<T>(&self, plan: impl Fn(&Board, &mut Transaction) -> Result<T>) -> Result<T> {
         let plan = || {
             let mut transaction = Transaction::default();
@@ -93,7 +96,7 @@ impl Meshwork {
     }
 }
 
-/// Returns the error for a meshwork that does not exist or belongs to another account.
+/// Returns the error for a meshwork (a team of agents) that does not exist or belongs to another account.
 pub(crate) fn unknown(name: &str) -> Error {
     let name = names::shorten(name, 64);
     Error::new(Code::MeshworkUnknown, format!("you have no meshwork {name:?}; `conclave mesh projects` lists yours"))

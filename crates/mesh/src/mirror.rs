@@ -1,6 +1,8 @@
-//! Keeps a meshwork's [`Board`] up to date in the gateway's memory, for as long as calls use it.
+//! Keeps an up-to-date copy of the records of a team of agents (its [`Board`]) in the gateway's memory. The copy is
+//! dropped when calls no longer use it.
 //!
-//! All waiting agents of a meshwork share one watch stream, and a change wakes only the agents that it concerns.
+//! All waiting agents of a meshwork (a team of agents) share one stream that watches the meshwork's room. A change
+//! wakes only the agents that it concerns.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,27 +27,29 @@ use crate::upkeep::{self, CallLog};
 
 /// Maximum number of agent teams (meshworks) whose records one gateway keeps in memory.
 const MAX_MIRRORS: usize = 20_000;
-/// Maximum number of boards that load at once, so that a restarted gateway does not flood the hosts.
+/// Maximum number of meshworks (teams of agents) whose records a gateway loads at once. The limit keeps a restarted
+/// gateway from flooding the hosts.
 const MAX_LOADING: usize = 64;
-/// Maximum time for which a watch that is still opening counts towards `MAX_LOADING`. Without this limit, watches on a
-/// shard that has no leader could keep all other watches from loading.
+/// Maximum time for which a board counts towards `MAX_LOADING` while its watch stream is still opening. Without this
+/// limit, boards on a shard that has no leader could keep all other boards from loading.
 const OPENING_COUNTED_FOR: Duration = Duration::from_millis(500);
-/// Time for which a gateway keeps an unused in-memory copy of a meshwork (a mirror). Longer than the ping interval of
-/// `conclave mesh serve`, so that its pings keep the copy loaded.
+/// Time for which a gateway keeps its in-memory copy of a team's records (a mirror) after the last use. It is longer
+/// than the interval at which `conclave mesh serve` pings the gateway, so that the pings keep the copy loaded.
 const LINGER: Duration = Duration::from_secs(60);
 /// Pause before the stream that watches the room's state is reopened after a failure.
 const RELOAD_PAUSE: Duration = Duration::from_millis(250);
-/// Time to wait for the `Progress` event that shows that the gateway's copy of the board is up to date. After this time
-/// the event is requested again, because a failover can lose it.
+/// Time to wait for a requested `Progress` event, which confirms that the gateway's in-memory copy of a meshwork's
+/// records is up to date. After this time the gateway requests the event again, because a failover can lose it.
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(500);
-/// Time for which a call waits for the mirror (this gateway's copy of a meshwork's small records) to catch up, before
-/// the call fails.
+/// Maximum time that a call waits for the mirror to catch up with the room; after that, the call fails. The mirror is
+/// this gateway's in-memory copy of the small records of a team of agents.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The names of a project and of one of its meshworks.
+/// Identifies a meshwork (a team of agents) by its project's name and its own name.
 type MeshworkKey = (Arc<str>, Arc<str>);
 
-/// One gateway's in-memory copies (mirrors) of the boards of the meshworks that are in use.
+/// One gateway's in-memory copies of the records of agent teams (meshworks). There is one copy, called a mirror, for
+/// each team in use.
 pub(crate) struct Mirrors {
     open: Mutex<HashMap<MeshworkKey, Arc<Mirror>>>,
     loading: Semaphore,
@@ -53,21 +57,24 @@ pub(crate) struct Mirrors {
 
 pub(crate) struct Mirror {
     board: RwLock<Board>,
-    /// The room's revision up to which the board has all changes; 0 while the board is being loaded.
+    /// The room revision up to which `board`, the gateway's copy of the team's records, has all changes. 0 while
+    /// `board` is being loaded.
     revision: watch::Sender<u64>,
     seats: Mutex<HashMap<String, Arc<Seat>>>,
     last_used: Mutex<Instant>,
-    /// Held while adding agents, or adding or claiming tasks, so that calls at one gateway do not race each other.
+    /// Held while a call adds an agent, adds a task or claims a task, so that such calls at the same gateway do not
+    /// race each other.
     pub team_turn: tokio::sync::Mutex<()>,
     pub calls: CallLog,
-    /// One permit for each event stream that the meshwork may have at this gateway.
+    /// Limits the number of event streams that this gateway serves for one team of agents (meshwork). Each open stream
+    /// holds one permit.
     pub feeds: Arc<Semaphore>,
 }
 
-/// State shared by all calls of one agent at this gateway.
+/// State that is shared by all tool calls that one agent makes through this gateway.
 #[derive(Default)]
 pub(crate) struct Seat {
-    /// Notified after a change to the meshwork's records (the board) that may end the agent's waiting call.
+    /// Notified when the records of the agent's team change in a way that may end the agent's blocked `wait` call.
     pub changed: Notify,
     /// Lock held while one of the agent's calls writes. Without the lock, concurrent calls could make each other's
     /// conditional commits fail.
@@ -89,8 +96,8 @@ impl Mirrors {
             *mirror.last_used.lock() = Instant::now();
             return Ok(mirror.clone());
         }
-        // Copy only rooms that are meshworks. The mesh's size limits do not apply to other rooms, so a copy of their
-        // entries could be too large.
+        // Copy a room's entries into memory only if the room is a meshwork (a team of agents). Only meshworks have size
+        // limits that keep such a copy small.
         if room.entry(IDENTITY).await?.is_none() {
             return Err(Error::new(Code::MeshworkUnknown, "the room is not a meshwork"));
         }
@@ -109,11 +116,12 @@ impl Mirrors {
     /// Waits until no call has used the in-memory copy `mirror` for [`LINGER`], then removes it from the map of open
     /// copies.
     async fn remove_when_unused(&self, room: &Room, mirror: &Arc<Mirror>) {
-        // Reference count of a mirror that no call uses: the map `open` and the mirror's own task hold one reference
-        // each.
+        // Reference count of an in-memory copy (`Mirror`) that no call uses. The map `open` holds one reference, and
+        // the copy's background task holds the other.
         const OWN_REFERENCES: usize = 2;
         loop {
-            // No event signals that the last call has stopped using this in-memory copy, so check periodically.
+            // Check periodically whether any call still uses `mirror`, the in-memory copy of the room's records.
+            // Nothing notifies this task when the last such call ends.
             pause(LINGER).await;
             let mut open = self.open.lock();
             if Arc::strong_count(mirror) == OWN_REFERENCES && mirror.last_used.lock().elapsed() >= LINGER {
@@ -158,25 +166,28 @@ impl Mirror {
         let _ = self.revision.subscribe().wait_for(|_| self.read(&condition)).await;
     }
 
-    /// Returns the state that an agent's calls at this gateway share, and creates it if needed. The agent must exist.
+    /// Returns the in-memory state that all calls of `agent` at this gateway share. Creates that state if needed. The
+    /// agent must exist.
     pub fn seat(&self, agent: &str) -> Arc<Seat> {
         self.seats.lock().entry(agent.to_owned()).or_default().clone()
     }
 
-    /// Returns the names of the agents whose per-agent state at this gateway passes `filter`.
+    /// Returns the names of the agents whose `Seat` passes `filter`. A `Seat` is the state that one agent's calls at
+    /// this gateway share.
     pub fn agents_where(&self, filter: impl Fn(&Seat) -> bool) -> Vec<String> {
         self.seats.lock().iter().filter(|(_, seat)| filter(seat)).map(|(agent, _)| agent.clone()).collect()
     }
 
-    /// Waits until the board (the gateway's copy of the meshwork's records) has every change that the room acknowledged
-    /// before this call.
+    /// Waits until the gateway's in-memory copy of a team's records (the board) has every change that the room
+    /// acknowledged before this call.
     pub async fn barrier(&self, room: &Room) -> Result<()> {
         if self.catch_up_using_change_history(room).await? { Ok(()) } else { self.wait_for_progress(room).await }
     }
 
-    /// Asks the room for the changes that the board (the gateway's in-memory copy) lacks, and waits until the board has
-    /// them. Returns false if this cannot confirm that the board is up to date, for instance because the board is still
-    /// loading. Unlike RequestProgress, this does not wake other gateways.
+    /// Brings the board (the gateway's in-memory copy of the team's records) up to date: asks the room which changes
+    /// the board lacks, and waits until the board has them. Returns false if the board cannot be confirmed as up to
+    /// date, for instance because it is still loading. Unlike a `RequestProgress` call, this sends no event to other
+    /// gateways.
     async fn catch_up_using_change_history(&self, room: &Room) -> Result<bool> {
         let (parent, after_revision) = (room.path(), self.revision());
         if after_revision == 0 {
@@ -193,8 +204,8 @@ impl Mirror {
         if !lacking.next_page_token.is_empty() || !self.reaches(last_change, room).await {
             return Ok(false);
         }
-        // The revisions after `last_change` did not change the board. Advance the mirror's revision past them, so that
-        // the next `ListEntryChanges` request covers fewer revisions.
+        // The revisions after `last_change` did not change the records that this mirror copies into memory. Advance the
+        // mirror's revision past them, so that the next `ListEntryChanges` request covers fewer revisions.
         self.revision.send_if_modified(|revision| {
             let is_behind = (last_change..lacking.revision).contains(revision);
             if is_behind {
@@ -235,13 +246,14 @@ impl Mirror {
         }
     }
 
-    /// Loads the board and applies its changes, and starts again after any failure. Never returns.
+    /// Loads the meshwork's records into the in-memory copy (`board`) and keeps the copy up to date. Starts again after
+    /// any failure, and never returns.
     async fn follow(&self, room: &Room) {
         loop {
             let began = Instant::now();
             let ended = Box::pin(self.watch(room)).await;
-            // After the token has expired, resume the watch instead of reloading. All watches of a project share one
-            // token, so they would otherwise all reload at the same moment.
+            // If the watch ended because its token expired, resume it instead of reloading all records. All watches of
+            // a project share one token, so they would otherwise all reload at the same moment.
             if ended.reason == Some(ErrorReason::TokenExpired) && began.elapsed() > RELOAD_PAUSE {
                 continue;
             }
@@ -251,12 +263,14 @@ impl Mirror {
                 self.wake(Affected::All);
             }
             tracing::debug!(meshwork = &*room.name, error = %ended, "the watch of a meshwork ended");
-            // Without a pause, a cluster that refuses the watch would get a tight loop of requests.
+            // Pause before the next watch request. If the cluster keeps refusing the request, the gateway would
+            // otherwise retry in a tight loop.
             sleep(RELOAD_PAUSE).await;
         }
     }
 
-    /// Follows one watch stream, and returns the reason for its end.
+    /// Watches the room's state over one stream and updates the in-memory copy. Returns the error that ended the
+    /// stream.
     async fn watch(&self, room: &Room) -> ClientError {
         let shared = &room.shared;
         let loading = shared.mirrors.loading.acquire().await.ok();
@@ -293,13 +307,13 @@ impl Mirror {
         }
     }
 
-    /// Applies one update from the watch stream to the in-memory records. `snapshot` collects the parts of a snapshot
-    /// until it is complete.
+    /// Applies one update from the watch stream to the in-memory records. A snapshot arrives in several updates, and
+    /// `snapshot` collects its parts until the last one has arrived.
     fn apply(&self, update: Update, snapshot: &mut Board) -> Option<()> {
         let mut affected = Vec::new();
         match update.kind {
-            // The stream has skipped some changes, and sends a snapshot next. Until then, the local copy (`board`)
-            // lacks those changes.
+            // The stream has skipped some changes, and sends a snapshot next. The local copy (`board`) lacks those
+            // changes until the snapshot arrives.
             UpdateKind::Gap(_) => return Some(()),
             UpdateKind::Live(_) => {}
             UpdateKind::Events(batch) => {

@@ -1,4 +1,4 @@
-//! Validates names and makes ids.
+//! Validates names, such as those of agents and their teams, and generates ids.
 
 use sha2::{Digest, Sha256};
 
@@ -25,7 +25,7 @@ pub(crate) fn random_id() -> String {
     hex::encode(bytes)
 }
 
-/// Returns 32 hexadecimal digits that identify the list of texts.
+/// Returns a hash of the list `parts`, as 32 hexadecimal digits.
 pub(crate) fn digest(parts: &[&str]) -> String {
     let mut hash = Sha256::new();
     for part in parts {

@@ -21,10 +21,11 @@ const RECEIPT_TTL: Duration = Duration::from_secs(10 * 60);
 enum Match {
     /// The bridge (the editor's local MCP server) sent the same `Conclave-Call` header as in an earlier call.
     CallId,
-    /// The agent passed the same idempotency key in the argument `key`.
+    /// The agent passed the same idempotency key in the argument `key` as in an earlier call.
     Key,
     /// The call has the same tool and arguments as the agent's last `send` or `add_task`, and the agent has received no
-    /// message since. This match is needed because language models rarely pass a `key`.
+    /// message since. Such a call counts as a repetition, because language models rarely pass the idempotency argument
+    /// `key`.
     Words,
 }
 
@@ -62,8 +63,9 @@ impl Receipts {
             if let Some(name) = envelope {
                 let meshwork = &actor.meshwork;
                 meshwork.mirror.barrier(&meshwork.room).await?;
-                // The message's id is unknown once the message has been dropped from the history. Return the revision
-                // of the stored receipt instead, which sorts in the same position among other ids.
+                // If the message has been dropped from the history, its id is no longer known. Return the revision at
+                // which the earlier call's answer was stored instead. That number sorts among the other message ids
+                // just as the real id would.
                 answer.insert(
                     "id".into(),
                     json!(meshwork.read(|board| board.message_id_by_envelope_name(&name)).unwrap_or(stored.revision)),
@@ -77,8 +79,8 @@ impl Receipts {
         Ok(None)
     }
 
-    /// Adds writes to `transaction` that store `answer` for repetitions of the call. `lacks_id` is true if the answer
-    /// must later get the id of the message that the transaction stores.
+    /// Adds writes to `transaction` that store `answer`, so that a repeated call gets the same answer. `lacks_id` is
+    /// true if the transaction also stores a message, whose id must be added to the answer later.
     pub fn store(&self, actor: &Actor, answer: &Answer, lacks_id: bool, transaction: &mut Transaction) {
         let given = actor.meshwork.read(|board| board.given(&actor.agent));
         for (_, key) in &self.keys {

@@ -1,18 +1,19 @@
 //! Defines everything that a meshwork (a team of agents) stores in its room's key-value state. Values are JSON, except
 //! for scratchpad entries, which are plain text.
 //!
-//! Users keep these records across upgrades. A key or field must never be renamed, and a new field must be optional.
+//! Records that an older version wrote stay in users' rooms after an upgrade. So never rename a key or field, and make
+//! every new field optional.
 //!
-//! Keys below [`BOARD`] hold small records, which gateways copy into memory. Other keys are read when needed.
+//! Keys with the prefix [`BOARD`] hold small records, which gateways copy into memory. Other keys are read when needed.
 //!
 //! A message's id is the revision at which it was posted to the room's log. That revision is unknown until the commit
-//! is applied. A record that is written in the same commit as the message therefore stores an `offset` instead of the
-//! id: the id is the record's revision minus `offset`.
+//! is applied, so a record that is written in the same commit cannot contain the id. Such a record stores an `offset`
+//! instead. The message's id is then the record's own revision minus `offset`.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// Prefix of the keys that gateways copy into memory.
+/// Prefix of the state keys whose records each gateway caches in memory while it serves a team of agents.
 pub(crate) const BOARD: &str = "board/";
 /// Key of the [`Identity`] record.
 pub(crate) const IDENTITY: &str = "board/identity/meshwork";
@@ -24,7 +25,8 @@ pub(crate) const EVERYBODY: &str = "*";
 
 macro_rules! keys {
     ($($(#[$doc:meta])* $function:ident $prefix:literal;)*) => {
-        /// Functions that return the key of one record. An empty name gives the prefix of all records of that kind.
+        /// Functions that build the key of a record from its name, one for each kind of record. An empty name gives the
+        /// key prefix of all records of that kind.
         pub(crate) mod key {
             $($(#[$doc])* pub(crate) fn $function(name: impl std::fmt::Display) -> String {
                 format!(concat!($prefix, "{}"), name)
@@ -36,17 +38,17 @@ macro_rules! keys {
 keys! {
     /// The `Agent` record, keyed by the agent's name.
     agent "board/agents/";
-    /// One `Live` record per agent, which names the window (running editor) that acts as the agent. Expires unless the
-    /// window renews it.
+    /// One `Live` record per agent. The record names the running editor (window) that acts as the agent, and expires
+    /// unless that editor renews it.
     live "board/live/";
-    /// For each agent, the id of a window (running editor) whose user has released the agent for another editor. Until
-    /// this record expires, that window can act as the agent again only with `take_over`.
+    /// For each agent, the id of the window (running editor) whose user has given up the agent so that another editor
+    /// can use it. Until this record expires, the recorded window must use `take_over` to act as the agent again.
     dismissed "board/dismissed/";
     /// For each agent, a random id that is also stored in every task that the agent has claimed. When this record
-    /// expires, those tasks are open again.
+    /// expires, the claims end, and other agents can claim those tasks.
     claims "board/claims/";
-    /// Key, one per agent, of the id of the editor window that last called a tool other than `wait`. Written at most
-    /// once a minute.
+    /// For each agent, the id of the editor window that last called a tool other than `wait`. Written at most once a
+    /// minute.
     activity "board/activity/";
     /// The text of each agent's last report, keyed by agent.
     report "board/reports/";
@@ -54,39 +56,45 @@ keys! {
     wait "board/waits/";
     /// `Inbox`, by agent.
     inbox "board/inboxes/";
-    /// `Envelope`, by a random id.
+    /// The `Envelope` record (sender and recipient) of each message, keyed by a random id.
     envelope "board/envelopes/";
     /// The `Assignment` record of each task that is not closed, keyed by task id.
     assignment "board/assignments/";
-    /// The `Member` record of a guest, keyed by the number of the guest's room key.
+    /// The `Member` record of a guest (a user who joined by an invite). The key ends with the number of the guest's
+    /// room key.
     member "board/members/";
-    /// A link that this meshwork wants with another meshwork. The key ends with the other meshwork's name, and the
-    /// value is its `Identity::id`.
+    /// Records that this team of agents (meshwork) wants a link to another team, to exchange messages. The key ends
+    /// with the other team's name, and the value is that team's `Identity::id`.
     link "board/links/";
-    /// A counter. Its name is one of `agents`, `tasks`, `pad`, `notes/AGENT` and `received/MESHWORK-ID`.
+    /// A counter. The key ends with the counter's name: `agents`, `tasks`, `pad`, `notes/AGENT` or
+    /// `received/MESHWORK-ID`.
     counter "board/counters/";
     /// Key of a `Message` record. The key ends with the random id of the message's `Envelope` record.
     message "messages/";
     /// `Outgoing`, by `TARGET-MESHWORK-ID/RANDOM-ID`.
     outgoing "outbox/";
-    /// `Task`, by its id.
+    /// Key of a `Task` record. The key ends with the task's id.
     task "tasks/";
-    /// `Assignment` of a closed task. The rest of the key is `STATE/DESCENDING-NUMBER/TASK`.
+    /// The `Assignment` record of a closed task. The rest of the key is `STATE/DESCENDING-NUMBER/TASK`.
+    /// `DESCENDING-NUMBER` is `u64::MAX` minus the task's number, so the newest task sorts first.
     closed "closed/";
-    /// The text of a launch prompt, by agent.
+    /// The text of an agent's launch prompt, keyed by the agent's name.
     prompt "prompts/";
-    /// The text of a note, by `AGENT/KEY`.
+    /// The text of an agent's note. The key ends in `AGENT/KEY`.
     note "memory/";
-    /// The plain text of a scratchpad entry, by its key. The entry's `by` header names the author.
+    /// The plain text of an entry of the scratchpad (notes that all agents of a team share), stored under the entry's
+    /// key. The entry's `by` header names the author.
     pad "pad/";
-    /// An `Invite` record, keyed by the number of the room key that the invite is exchanged for.
+    /// An `Invite` record. A guest exchanges an invite for a room key, and the record is stored under that room key's
+    /// number.
     invite "invites/";
-    /// `Receipt`, the stored answer of a tool call. The key ends in `AGENT/DIGEST`, where the digest covers the tool
-    /// and the call's id or `key`. For the agent's latest `send` or `add_task`, there is also the key `AGENT/last`.
+    /// `Receipt`, the stored answer of a tool call. The storage key ends in `AGENT/DIGEST`. `DIGEST` is a hash of the
+    /// tool's name and of the call's id or `key` argument. The answer of the agent's latest `send` or `add_task` is
+    /// also stored under `AGENT/last`.
     receipt "receipts/";
 }
 
-/// Marks a room as a meshwork.
+/// The record that marks a room as the home of a team of agents (a meshwork).
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub owner: String,
@@ -99,18 +107,20 @@ pub(crate) struct Agent {
     pub role: String,
 }
 
-/// Record of the editor window that currently acts as an agent.
+/// Stored record that says which editor window currently acts as a given agent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Live {
-    /// Id of the editor window: a hash of the window's name and the authenticated caller.
+    /// Id of the editor window (one running editor). The id is a hash of the window's name and the identity of the
+    /// authenticated caller.
     pub window: String,
     /// The editor's name.
     pub client: String,
-    /// Id of the guest's member record, if the window belongs to a guest.
+    /// Id of the guest's `Member` record, if an invited guest runs this editor window.
     pub member: Option<String>,
 }
 
-/// A call of `wait` that is in progress. The call ends when this record is replaced or deleted.
+/// The stored record of a call of the tool `wait` that is in progress. The call ends when this record is replaced or
+/// deleted.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Wait {
     pub id: String,
@@ -119,15 +129,16 @@ pub(crate) struct Wait {
     pub request: String,
 }
 
-/// An agent's progress through its messages. Each number is the highest message id that has reached the field's stage,
-/// such as given to the agent or confirmed.
+/// An agent's progress through its messages. Each number is the id of the latest message that has reached one stage.
+/// For example, `given` is the latest message delivered to the agent, and `confirmed` is the latest that the agent
+/// confirmed.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Inbox {
     pub confirmed: u64,
     /// Highest id of a message that was delivered to any of the agent's editor windows.
     pub given: u64,
-    /// The window (running editor) whose deliveries `given_once` and `given_twice` track. Both restart at 0 for another
-    /// window.
+    /// Id of the running editor that `given_once` and `given_twice` refer to. They are the highest message ids
+    /// delivered to this editor at least once and at least twice. Both restart at 0 when another editor takes over.
     pub window: String,
     pub given_once: u64,
     pub given_twice: u64,
@@ -136,14 +147,16 @@ pub(crate) struct Inbox {
 /// The part of a message that decides who gets it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Envelope {
-    /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of a linked meshwork, or `@owner`.
+    /// The sender: an agent's name, `MESHWORK/AGENT` for an agent of another team (meshwork) that is linked to this
+    /// one, or `@owner`.
     pub from: String,
-    /// An agent, `MESHWORK/AGENT`, or [`EVERYBODY`].
+    /// The recipient: an agent's name, `MESHWORK/AGENT` for an agent of another team (a meshwork), or [`EVERYBODY`] for
+    /// a broadcast.
     pub to: String,
     /// Size of the message's JSON.
     pub bytes: usize,
     pub offset: u64,
-    /// For a message from a linked meshwork: the message's id in that meshwork.
+    /// For a message from another team of agents (a linked meshwork): the id that the message has in that team's room.
     pub origin: Option<u64>,
 }
 
@@ -167,8 +180,8 @@ pub(crate) enum MessageKind {
     Notice,
 }
 
-/// A message that awaits delivery to a linked meshwork. The message is stored in the form in which its recipient will
-/// see it.
+/// A message that awaits delivery to another team of agents (a linked meshwork). The message is stored in the form in
+/// which its recipient will see it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Outgoing {
     /// The `Identity::id` of the sending meshwork.
@@ -198,12 +211,12 @@ pub(crate) struct Assignment {
     pub state: TaskState,
     pub priority: u8,
     pub assignee: Option<String>,
-    /// The agent that claimed the task last.
+    /// The agent that most recently claimed the task.
     pub holder: Option<String>,
-    /// The random text that the holder's `claims` record contained when the task was claimed. The claim is valid only
-    /// while that record still contains this text.
+    /// Copy of the random text in the `claims` record of the agent `holder`, taken when that agent claimed the task.
+    /// The claim is valid only while that record still contains the same text.
     pub claim: Option<String>,
-    /// Number of claims so far.
+    /// Number of times that an agent has claimed this task.
     pub attempt: u32,
 }
 
@@ -230,7 +243,7 @@ pub(crate) struct Invite {
     pub state: InviteState,
     /// Time at which the invite expires, in seconds since 1970.
     pub expires: i64,
-    /// Lifetime of the guest's key; none if the key does not expire.
+    /// Lifetime of the guest's key in days, or `None` if the key does not expire.
     pub key_days: Option<u64>,
 }
 
@@ -247,10 +260,10 @@ pub(crate) enum InviteState {
 pub(crate) struct Receipt {
     /// Digest of the tool's name and arguments.
     pub words: String,
-    /// Position up to which the calling agent had been given its messages at the time of the call (`Inbox::given`).
+    /// Highest id of a message that had been delivered to the calling agent at the time of the call (`Inbox::given`).
     pub given: u64,
-    /// Name of the `Envelope` record of the message that the call sent. Set only if `answer` lacks the message's `id`.
-    /// A repeated call uses the name to look up that `id`.
+    /// Name of the `Envelope` record of the message that the tool call sent. Set only if `answer` lacks the message's
+    /// `id`. When the call is repeated, the gateway finds the `id` through this record.
     pub envelope: Option<String>,
     pub answer: Map<String, Value>,
 }

@@ -14,7 +14,7 @@ use crate::shared::Shared;
 
 /// Number of entries in one page of a listing.
 const PAGE_SIZE: u32 = 1_000;
-/// Number of times that a listing starts again because entries changed between its pages.
+/// Maximum number of attempts at a listing. A listing starts again if entries change between its pages.
 const LISTING_ATTEMPTS: usize = 5;
 
 #[derive(Clone)]
@@ -55,8 +55,8 @@ impl<T> Stored<T> {
     }
 }
 
-/// Returns the record's revision, or 0 if the record is absent. A transaction's condition on the record expects this
-/// value.
+/// Returns the record's revision, or 0 if the record is absent. Use this value in a transaction's condition to require
+/// that the record is unchanged.
 pub(crate) fn revision_of<T>(record: Option<&Stored<T>>) -> u64 {
     record.map_or(0, |record| record.revision)
 }

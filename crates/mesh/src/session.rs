@@ -1,5 +1,5 @@
-//! Serves an MCP client's request: identifies the client's agent and editor window, and runs the requested tool. The
-//! state in this module lasts for only one HTTP request.
+//! Serves an MCP client's request: identifies the client's agent and running editor (window), and runs the requested
+//! tool. This module keeps no state from one HTTP request to the next.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use crate::records::{Live, key};
 use crate::shared::Shared;
 use crate::tools::{self, Answer, Arguments};
 
-/// Maximum size of an agent's role description in the MCP server's instructions. The role must be short, because
-/// editors truncate the instructions at 2 KB.
+/// Maximum size of an agent's role description within the instructions that the MCP server sends to the editor. The
+/// description must be short, because editors truncate the instructions at 2 KB.
 const INSTRUCTED_ROLE_BYTES: usize = 600;
 const AGENT_INSTRUCTIONS: &str = "\
 You are one agent of a team; the others are in other editors. Begin with meshcode_whoami, meshcode_recall, \
@@ -32,20 +32,21 @@ const ACCOUNT_INSTRUCTIONS: &str = "\
 You manage teams of agents, and are not an agent yourself. Create a team with meshcode_create_meshwork and its agents \
 with meshcode_add_agent. Tell your user the command in `next`: it opens an agent's window.";
 
-/// The parts of an HTTP request that identify the caller, its agent and its window.
+/// The parts of an HTTP request that identify the caller, the agent that it acts as, and the editor window that sent
+/// the request.
 pub(crate) struct Opening {
     pub key: String,
     pub mesh: Option<String>,
     pub agent: Option<String>,
-    /// The window's name; empty if the client gave none.
+    /// Name of the window (one running editor) that sent the request; empty if the client gave none.
     pub window: String,
     /// The editor's name.
     pub client: String,
-    /// The longest time for which the editor lets a call wait.
+    /// Longest time that a tool call may block before the editor would give up on it.
     pub hold: Duration,
 }
 
-/// The ids by which a client can refer to a call later.
+/// The ids by which a client can later cancel or repeat a tool call.
 pub(crate) struct CallIds {
     /// The JSON-RPC id, as JSON.
     pub request: String,
@@ -56,7 +57,7 @@ pub(crate) struct CallIds {
 #[derive(Clone)]
 pub(crate) struct Session {
     caller: Arc<Caller>,
-    /// `None` for an account that names no agent.
+    /// The agent that the caller acts as. `None` if the caller uses an account's key without naming an agent.
     actor: Option<Arc<Actor>>,
     hold: Duration,
 }
@@ -64,8 +65,8 @@ pub(crate) struct Session {
 impl Session {
     pub async fn open(shared: Arc<Shared>, opening: Opening) -> Result<Session> {
         let Opening { key, mesh, agent, window, client, hold } = opening;
-        // If the call names no window, derive the name from the caller's key. All such calls with the same key then
-        // count as one window.
+        // If the call does not say which editor window it comes from, derive a window name from the caller's key. All
+        // such calls with the same key then count as one window.
         let window = if window.is_empty() { digest(&[&key]) } else { window };
         let caller = Arc::new(Caller::authenticate(shared, key).await?);
         let Some(mesh) = mesh.or_else(|| caller.only.clone().filter(|_| caller.is_guest())) else {
@@ -74,8 +75,8 @@ impl Session {
                 Some(_) => Err(Error::invalid("mesh", "is missing; the address needs ?mesh=M&agent=A")),
             };
         };
-        // Derive the window's id from both the caller and the window's name. A caller that guesses the name of another
-        // caller's window then still gets a different id.
+        // Derive the id of the editor window from both the caller's identity and the name that the window sent. So a
+        // caller cannot pose as another caller's window by guessing that window's name.
         let member = caller.member.clone();
         let window = digest(&[&caller.name, member.as_deref().unwrap_or_default(), &window]);
         match Actor::new(caller.clone(), &mesh, agent.as_deref(), Some(Live { window, client, member })).await {
@@ -94,7 +95,7 @@ impl Session {
         self.caller.is_guest()
     }
 
-    /// Returns the instructions for the AI model: which agent it is, and how it should work.
+    /// Returns the instructions for the AI model, which tell the model its agent name, its role and how to work.
     pub fn instructions(&self) -> String {
         let Some(actor) = &self.actor else { return ACCOUNT_INSTRUCTIONS.to_owned() };
         let Actor { meshwork, agent, .. } = &**actor;
@@ -103,7 +104,8 @@ impl Session {
         format!("You are {agent} in the meshwork {meshwork}. Your role: {role}\n{AGENT_INSTRUCTIONS}")
     }
 
-    /// Runs a tool whose arguments match its schema. Dropping the future cancels a wait.
+    /// Runs a tool. The arguments must already match the tool's schema. Dropping the future cancels only the tool
+    /// `wait`; any other tool runs to its end.
     pub async fn call(self, tool: &'static str, arguments: Map<String, Value>, ids: CallIds) -> Result<Answer> {
         let arguments = Arguments::new(arguments);
         let Some(actor) = self.actor else {
@@ -142,7 +144,8 @@ impl Session {
         cancelled.await
     }
 
-    /// Renews this editor window's lease on the agent, if the window holds that lease.
+    /// Renews the lease that entitles this editor window to act as the agent. Does nothing if the window does not hold
+    /// that lease.
     pub async fn keep_alive(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let renewed = actor.meshwork.change_board(|board, transaction| match actor.own_lease(board) {
@@ -152,8 +155,8 @@ impl Session {
         renewed.await
     }
 
-    /// Releases this editor window's lease on the agent, so that another window can act as the agent. Does nothing if
-    /// this window does not hold the lease.
+    /// Releases the lease that lets this editor window act as the agent, so that another window can take it. Does
+    /// nothing if this window does not hold the lease.
     pub async fn close(&self) -> Result<()> {
         let Some(actor) = &self.actor else { return Ok(()) };
         let closed = actor.meshwork.change_board(|board, transaction| {
@@ -166,8 +169,8 @@ impl Session {
     }
 }
 
-/// Runs a call in a task of its own. A call holds locks that other agents need, so it must not pause when its client
-/// stops reading the response.
+/// Runs a tool call in a task of its own, so that the call continues even if its client stops reading the response. A
+/// paused call would keep holding locks that other agents need.
 fn run_in_own_task(
     call: impl Future<Output = Result<Answer>> + Send + 'static,
 ) -> impl Future<Output = Result<Answer>> {

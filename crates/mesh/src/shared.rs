@@ -1,5 +1,5 @@
-//! Holds the state that all requests to one gateway's MCP server share, and makes that server's gRPC calls to the
-//! gateway.
+//! Holds the state that all requests to an MCP server share. The MCP server runs inside a gateway, and this module also
+//! makes its gRPC calls to that gateway.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,20 +19,20 @@ use crate::error::{Error, Result};
 use crate::mirror::Mirrors;
 use crate::{Credentials, Options};
 
-/// Number of connections to the gateway. Each carries up to 4,096 streams. Each meshwork that is cached in memory needs
-/// one stream to watch its room.
+/// Number of connections to the gateway. Each connection carries up to 4,096 streams. Each team of agents (meshwork)
+/// that is cached in memory needs one stream to watch its room.
 const CONNECTIONS: usize = 16;
-/// Maximum number of concurrent calls to the gateway. The gateway limits concurrent calls too, and this number leaves
-/// most of that capacity to other clients.
+/// Maximum number of concurrent calls from this crate to the gateway. The gateway has its own limit on the concurrent
+/// calls of all its clients. This number leaves most of that capacity to other clients.
 const MAX_CALLS: usize = 512;
 /// Time after which an unanswered call stops counting against `MAX_CALLS`. Otherwise, calls that wait for a shard
 /// without a leader could use up the limit and block all other calls.
 const COUNTED_FOR: Duration = Duration::from_millis(500);
-/// Time limit of one call to the gateway, including the wait for a free slot under `MAX_CALLS`. The limit exceeds the
-/// 10 s for which the gateway itself retries.
+/// Time limit of one call to the gateway. It includes the time that the call waits while `MAX_CALLS` other calls are
+/// running. The limit exceeds the 10 s for which the gateway itself retries.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
-/// Time without a sign of life after which a window (running editor) stops acting as its agent. If `claim_ttl` is
-/// shorter, that time applies instead.
+/// Time after which a silent window (a running editor) loses the right to act as its agent. If the option `claim_ttl`
+/// is shorter, that time applies instead.
 const WINDOW_TTL: Duration = Duration::from_secs(5 * 60);
 
 pub(crate) struct Shared {
@@ -73,7 +73,7 @@ impl Shared {
         self.options.claim_ttl.min(WINDOW_TTL)
     }
 
-    /// Counts one waiting call or event stream for as long as the permit is held.
+    /// Returns a permit for one waiting call or event stream. Fails if the gateway has reached its limit on these.
     pub fn admit_wait(&self) -> Result<OwnedSemaphorePermit> {
         self.waits.clone().try_acquire_owned().map_err(|_| Error::unavailable("too many calls wait at this gateway"))
     }
@@ -99,8 +99,9 @@ impl Shared {
             drop(permit);
             call.await
         };
-        // Run the call in its own task. The caller may be a response body, which is not polled while its client does
-        // not read. If the call stalled together with that body, it would never release its permit.
+        // Run the call in its own task, so that it progresses even if this future is not polled. That happens when this
+        // future runs inside an HTTP response body whose client has stopped reading. A stalled call would never release
+        // its semaphore permit.
         match AbortOnDropHandle::new(tokio::spawn(timeout(CALL_TIMEOUT, call))).await {
             Ok(Ok(answer)) => answer,
             _ => Err(Status::unavailable("the cluster did not answer in time").into()),

@@ -1,6 +1,6 @@
-//! Runs the MCP tools. Each tool that writes plans a transaction. This module adds the condition that the calling
-//! editor window is the agent's live one. It also stores the call's answer (a receipt), so that a resent call takes
-//! effect only once.
+//! Runs the MCP tools. A tool that writes only plans a transaction, and this module adds two things to it. One is the
+//! condition that the calling editor window still holds the lease to act as the agent. The other is a stored copy of
+//! the call's answer (a receipt), so that a resent call takes effect only once.
 
 mod arguments;
 pub(crate) mod manage;
@@ -33,7 +33,7 @@ pub(crate) fn fields(object: Value) -> Answer {
     fields
 }
 
-/// Cuts a list to the size that fits into an answer.
+/// Truncates `items` so that the list, as JSON, fits into the answer of a tool call.
 pub(crate) fn cut_to_fit<T: Serialize>(items: &mut Vec<T>) {
     let mut bytes = 0;
     let fits = |item: &&T| {
@@ -56,7 +56,7 @@ pub(crate) async fn call_as_account(caller: &Caller, tool: &str, arguments: &Arg
     }
 }
 
-/// Runs any tool except `wait` for an agent.
+/// Runs a tool on behalf of an agent. Handles every tool except `wait`.
 pub(crate) async fn call_as_agent(
     actor: &Actor,
     tool: &str,
@@ -76,8 +76,8 @@ pub(crate) async fn call_as_agent(
     Ok(answer)
 }
 
-/// Runs a tool that only reads, or that may write to another meshwork. First checks, in a separate transaction, that
-/// the calling window may act as the agent.
+/// Runs a tool that only reads, or that may write to another meshwork (team of agents). First checks, in a separate
+/// transaction, that the calling editor window may act as the agent.
 async fn check_window_then_run_tool(actor: &Actor, tool: &str, arguments: &Arguments) -> Result<Answer> {
     let turn = actor.seat.turn.lock().await;
     actor.meshwork.change_board(|board, transaction| actor.guard_and_record_activity(board, transaction)).await?;

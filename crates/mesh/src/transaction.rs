@@ -21,11 +21,12 @@ pub(crate) struct Transaction {
     conditions: Vec<EntryRevision>,
     post: Option<NewMessage>,
     puts: Vec<PutEntryRequest>,
-    /// Number of puts that `put_with_offset_from_post` added. These puts are at the start of `puts`.
+    /// Number of puts that `put_with_offset_from_post` added: records that refer to the message which this transaction
+    /// posts. These puts are at the start of `puts`.
     puts_after_post: usize,
     deletions: Vec<String>,
-    /// Name of the message that this transaction stores, if any. The name is the last part of the keys of the message
-    /// and of its envelope.
+    /// Name of the message that this transaction stores, if any. The message and its envelope (a record of its sender
+    /// and recipient) are stored under two keys that both end with this name.
     pub envelope_name: Option<String>,
 }
 
@@ -34,8 +35,8 @@ pub(crate) struct Transaction {
 pub(crate) struct Committed {
     /// The revision of the message that the transaction posted, if it posted one.
     pub posted: Option<u64>,
-    /// Revision of the transaction's last change to the board (the records that gateways copy into memory). 0 if the
-    /// transaction changed none of them.
+    /// Revision of the transaction's last change to the board, which is the set of records that gateways copy into
+    /// memory. 0 if the transaction did not change the board.
     pub board_revision: u64,
 }
 
@@ -69,9 +70,9 @@ impl Transaction {
         self.post = Some(NewMessage { r#type: kind.into(), body: body.into(), content_type, ..Default::default() });
     }
 
-    /// Writes a record that refers to the message which this transaction posts. `record` is called with the number of
-    /// revisions from the post to this write. The key must be new: a put over an expired entry takes two revisions,
-    /// which would make that number wrong.
+    /// Writes a record that refers to the message which this transaction posts. The closure `record` builds it from an
+    /// offset: the revision of this write minus the revision of the message. The key must be new. If it held an expired
+    /// entry, the write would advance the revision by two, and the offset would be wrong.
     pub fn put_with_offset_from_post<T: Serialize>(&mut self, key: &str, record: impl FnOnce(u64) -> T) {
         self.put(key, &record(self.puts_after_post as u64 + 1));
         self.puts[self.puts_after_post..].rotate_right(1);
@@ -97,7 +98,8 @@ impl Transaction {
         }
     }
 
-    /// Returns the request, and one flag per write. A flag is true if the write changes a key under the `BOARD` prefix.
+    /// Returns the commit request, and one flag per write. A flag is true if the write changes a key that gateways copy
+    /// into memory (prefix `BOARD`).
     fn into_request(self, parent: String) -> (CommitRequest, Vec<bool>) {
         let is_board = |name: &str| name.strip_prefix("state/").is_some_and(|key| key.starts_with(BOARD));
         let post = |message| Write::PostMessage(PostMessageRequest { message: Some(message), ..Default::default() });

@@ -1,7 +1,7 @@
-//! Does the periodic work for a team of agents (a meshwork) that this gateway has in memory: renews leases, fetches
-//! messages from linked meshworks, and logs calls.
+//! Does the periodic work for each team of agents (meshwork) that this gateway has in memory. It renews the leases of
+//! waiting agents, fetches messages that other meshworks sent to this one, and logs tool calls.
 //!
-//! A failure needs no handling here, because the next round does the same work again.
+//! A failure needs no handling here, because the same work is done again after the next interval.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,16 +24,18 @@ use crate::transaction::{Transaction, to_json};
 /// Maximum number of leases that one commit renews. A commit may have 128 writes, and each renewal needs up to two: one
 /// for the lease and one for the agent's task claims.
 const RENEWALS_PER_COMMIT: usize = 50;
-/// Interval at which a gateway checks linked meshworks for messages that they have not delivered to this one. The check
-/// matters only if a sender's gateway failed.
+/// Interval at which a gateway fetches the undelivered messages that other meshworks (teams of agents) have sent to
+/// this one. Normally the sender's gateway delivers such a message, so fetching matters only if that gateway has
+/// failed.
 const FETCH_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval at which the calls collected so far are written to the room's log as one message.
+/// Interval at which the tool calls collected so far are written to the room's message log, as one message.
 const CALL_LOG_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum number of tool calls that one message in the room's log records. Further calls in the same interval are not
-/// logged.
+/// Maximum number of tool calls that are logged per `CALL_LOG_INTERVAL`. The calls of one interval are posted to the
+/// room's log as one message. Calls beyond the limit are not logged.
 const MAX_LOGGED_CALLS: usize = 1_000;
 
-/// The calls that were not yet written to the room's log. Arguments and results are never logged.
+/// The agents' tool calls that are waiting to be recorded in the room's message log. The arguments and results of calls
+/// are never recorded.
 #[derive(Default)]
 pub(crate) struct CallLog {
     calls: Mutex<Vec<Value>>,
@@ -56,8 +58,8 @@ pub(crate) async fn run(room: &Room, mirror: &Arc<Mirror>) {
     tokio::join!(renew_leases(room, mirror), poll_linked_meshworks_for_messages(room, mirror), log_calls(room, mirror));
 }
 
-/// Renews the lease of each editor that has a `wait` call blocked at this gateway, so that the editor keeps acting as
-/// its agent.
+/// Renews the lease of each editor that has a call of the `wait` tool pending at this gateway. The lease gives the
+/// editor the right to act as its AI agent.
 async fn renew_leases(room: &Room, mirror: &Mirror) {
     let interval = room.shared.window_ttl() / RENEWALS_PER_LEASE;
     loop {
@@ -68,8 +70,8 @@ async fn renew_leases(room: &Room, mirror: &Mirror) {
             let mut transaction = Transaction::default();
             mirror.read(|board| {
                 let leases = || agents.iter().filter_map(|agent| Some((agent, board.live.get(agent)?)));
-                // Renew all leases as soon as the oldest is due. They then become due together, and one commit renews
-                // them all.
+                // Renew all of these agents' leases as soon as the oldest lease needs renewal. From then on they need
+                // renewal at the same time, so one commit renews them all.
                 if leases().any(|(_, lease)| lease.age() >= 2 * interval) {
                     for (agent, lease) in leases() {
                         grant_lease(&room.shared, board, agent, &lease.value, &mut transaction);
@@ -88,8 +90,8 @@ async fn poll_linked_meshworks_for_messages(room: &Room, mirror: &Arc<Mirror>) {
             let target = Meshwork { room: room.clone(), mirror: mirror.clone() };
             let _ = Box::pin(links::deliver(&source, &target)).await;
         }
-        // Poll the outboxes periodically. If a sender's gateway dies before it delivers a message, nothing else
-        // announces that the message is waiting.
+        // Poll the other teams' outboxes of undelivered messages periodically. Normally the sender's gateway delivers a
+        // message. If that gateway dies first, only this poll finds the message.
         pause(FETCH_INTERVAL).await;
     }
 }

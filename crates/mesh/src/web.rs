@@ -43,7 +43,8 @@ pub(crate) fn json(status: StatusCode, value: &Value) -> Response<Body> {
 pub(crate) fn error(error: &Error) -> Response<Body> {
     let mut response = json(error.status(), &Value::Object(error.to_json()));
     let (name, value) = match error.status() {
-        // Send only `realm`. Any further parameter makes editors start an OAuth login, which Conclave does not offer.
+        // Put only the parameter `realm` into the `WWW-Authenticate` header. Any further parameter makes editors start
+        // an OAuth login, which Conclave does not offer.
         StatusCode::UNAUTHORIZED => (WWW_AUTHENTICATE, r#"Bearer realm="conclave""#),
         StatusCode::SERVICE_UNAVAILABLE => (RETRY_AFTER, "1"),
         _ => return response,
@@ -97,7 +98,7 @@ async fn discard(body: Body) {
     let _ = timeout(DISCARD_TIMEOUT, async { while let Some(Ok(_)) = rest.frame().await {} }).await;
 }
 
-/// Refuses a request that a web page of another host or port made.
+/// Refuses a cross-origin request, that is, one whose `Origin` header names another host or port.
 pub(crate) fn check_origin(request: &Parts) -> Result<(), Error> {
     let Some(origin) = request.headers.get(ORIGIN) else { return Ok(()) };
     let origin = Uri::try_from(origin.as_bytes()).ok();
@@ -126,7 +127,8 @@ pub(crate) fn base_url(request: &Parts, tls: bool) -> String {
     format!("{}://{}", if secure { "https" } else { "http" }, authority.as_ref().map_or("localhost", Authority::as_str))
 }
 
-/// Returns the host and port that the request names, if they are safe to show in a page or a shell command.
+/// Returns the host and port to which the request was addressed. Returns `None` unless they are safe to show in a web
+/// page or a shell command.
 fn own_authority(request: &Parts) -> Option<Authority> {
     let authority = match request.uri.authority() {
         Some(authority) => authority.clone(),

@@ -109,7 +109,8 @@ impl AsyncWrite for Accepted {
         }
     }
 
-    /// Vectored writes send several frames in one system call without copying them together.
+    /// Passes on whether the inner stream supports vectored writes. These send several frames in one system call,
+    /// without first copying them into one buffer.
     fn is_write_vectored(&self) -> bool {
         match self {
             Accepted::System(stream) => stream.is_write_vectored(),

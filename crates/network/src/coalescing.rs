@@ -1,16 +1,16 @@
 //! Combines the small writes of a busy HTTP/2 connection into one system call.
 //!
-//! The h2 crate writes each frame of 256 bytes or more on its own, and tokio runs a connection's task as soon as one
-//! stream has a frame. A connection that carries hundreds of streams would therefore make one system call per message,
-//! and that call costs more than handling the message.
+//! The h2 crate makes a separate write for each frame of 256 bytes or more. Tokio also runs a connection's task as soon
+//! as one stream has a frame, so frames do not accumulate. A connection that carries hundreds of streams would
+//! therefore make one system call per message, and that call costs more than handling the message.
 //!
 //! In this module, a flush only schedules the write. The write happens once the other ready tasks have run and added
-//! their frames. No timer is involved, so a process with nothing else to do writes at once. If delaying a write
-//! collects no further frames, the connection sends its next few writes without delay.
+//! their frames. No timer is involved, so a process with nothing else to do writes at once. If no other task added a
+//! frame during such a delay, the connection skips the delay for its next few writes.
 //!
-//! The scheduled write happens only if the connection's task flushes or reads whenever it is woken, and shuts the
-//! connection down at the end. The tasks of HTTP/2 connections do both. Writes of any other protocol are therefore
-//! passed through without delay.
+//! A scheduled write relies on the task that drives the connection. That task must flush or read whenever it is woken,
+//! and must shut the connection down at the end. The tasks of HTTP/2 connections do both, but those of other protocols
+//! might not. Writes of any other protocol are therefore passed through without delay.
 
 use std::io::{self, IoSlice};
 use std::pin::{Pin, pin};
@@ -26,14 +26,15 @@ const HTTP2_START: &[u8] = b"PRI * HTTP/2.0";
 /// Size from which a write is not buffered, because copying it would cost about as much as a system call.
 const LARGE_WRITE_BYTES: usize = 16 << 10;
 const MAX_BUFFERED_BYTES: usize = 64 << 10;
-/// Limit of the backoff from buffering. If a buffered write was not joined by a second write, the next few writes skip
-/// the buffer. Their number roughly doubles each time, up to this limit.
+/// Maximum number of consecutive writes that skip the buffer. Buffering is useless if no second write joins the
+/// buffered one, so the next few writes then skip the buffer. Their number roughly doubles after each useless
+/// buffering, up to this limit.
 const MAX_UNBUFFERED_WRITES: u32 = 32;
 
 /// A connection that combines small writes if it carries HTTP/2.
 pub struct Coalescing<T> {
     inner: T,
-    /// `None` until the first bytes are read or written.
+    /// True if the connection carries HTTP/2. `None` until the first bytes are read or written.
     is_http2: Option<bool>,
     buffer: Vec<u8>,
     /// Number of bytes of `buffer` that are written already.
@@ -41,18 +42,19 @@ pub struct Coalescing<T> {
     /// Number of writes in `buffer`.
     writes: u32,
     is_write_scheduled: bool,
-    /// True if `buffer` was written to `inner`, and `inner` was not flushed since. TLS keeps the bytes that do not fit
-    /// into the socket until it is flushed.
+    /// True if `buffer` was written to `inner`, and `inner` was not flushed since. The flush matters for TLS: if the
+    /// socket is full, the TLS layer holds the remaining bytes until the next flush.
     is_flush_needed: bool,
     due: Arc<Due>,
-    /// Number of upcoming writes that are not buffered.
+    /// Number of upcoming writes that bypass `buffer` and go directly to the connection.
     unbuffered_writes: u32,
-    /// Number of writes that skip the buffer after a delayed flush has collected only one write. Roughly doubles each
-    /// time that happens, and returns to 0 when a flush combines several writes.
+    /// Number of writes that skip the buffer after buffering was useless, that is, after a delayed flush contained only
+    /// one write. Roughly doubles each time that happens, and returns to 0 when a flush combines several writes.
     backoff: u32,
 }
 
-/// Signals that the other ready tasks have run, and wakes the connection's task.
+/// A waker that marks the delayed flush as due and wakes the connection's task. It fires once the runtime's other ready
+/// tasks have run.
 #[derive(Default)]
 struct Due {
     is_due: AtomicBool,
@@ -86,7 +88,8 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
         self.is_write_scheduled = true;
         self.due.is_due.store(false, Ordering::Release);
         self.due.task.register(cx.waker());
-        // The first poll of `yield_now` asks tokio to call the waker once the other ready tasks have run.
+        // Poll `yield_now` once, only for its side effect: tokio then calls the waker after the other ready tasks have
+        // run.
         let _ = pin!(tokio::task::yield_now()).poll(&mut Context::from_waker(&Waker::from(self.due.clone())));
     }
 
@@ -110,7 +113,7 @@ impl<T: AsyncWrite + Unpin> Coalescing<T> {
             self.backoff = if self.writes > 1 { 0 } else { MAX_UNBUFFERED_WRITES.min(2 * self.backoff + 1) };
             self.unbuffered_writes = self.backoff;
         }
-        // Free the memory, because a gateway may have very many idle connections.
+        // Free the buffer instead of reusing it, because a gateway may have very many idle connections.
         (self.buffer, self.written, self.writes) = (Vec::new(), 0, 0);
         Poll::Ready(Ok(()))
     }
@@ -152,7 +155,8 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for Coalescing<T> {
     ) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         let bytes: usize = slices.iter().map(|slice| slice.len()).sum();
-        // A tonic server writes its HTTP/2 settings before it reads anything, so the protocol may still be unknown.
+        // Also detect HTTP/2 from the first bytes written. A tonic server writes its HTTP/2 settings before it reads
+        // anything, so no read has revealed the protocol yet.
         if this.is_http2.is_none() && slices.first().is_some_and(|first| first.starts_with(HTTP2_START)) {
             this.is_http2 = Some(true);
             return Pin::new(&mut this.inner).poll_write_vectored(cx, slices);

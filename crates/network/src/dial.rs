@@ -31,7 +31,8 @@ pub enum Network {
     /// The operating system's name resolution and TCP.
     #[default]
     System,
-    /// TLS over TCP, whatever the scheme of the endpoint's URL. The endpoint's TCP settings have no effect.
+    /// TLS over TCP, even if the URL of the gRPC endpoint starts with `http://`. The endpoint's TCP settings have no
+    /// effect.
     Tls(Arc<dyn Dial>),
     /// A custom network. The endpoint's TCP settings have no effect on it.
     Other(Arc<dyn Dial>),
@@ -65,10 +66,11 @@ impl Network {
     }
 
     /// Like [`Network::connect_lazy`], for a connection that carries many small messages of concurrent streams. The
-    /// connection [combines](Coalescing) small writes. The endpoint's TCP settings have no effect.
+    /// connection [combines](Coalescing) small writes. The TCP settings of `endpoint` are ignored.
     ///
-    /// Do not set a connect timeout on `endpoint`. With a custom connector like this one, tonic does not report the
-    /// endpoint's timeout as a `ConnectError`. The caller then could not tell that its request was never sent.
+    /// Pass the connect timeout in `connect_timeout`, and do not set one on `endpoint`. This function uses a custom
+    /// connector, with which tonic does not report the endpoint's timeout as a `ConnectError`. Without that error, the
+    /// caller could not tell that its request was never sent.
     pub fn connect_lazy_coalescing(&self, endpoint: &Endpoint, connect_timeout: Duration) -> Channel {
         match self {
             Network::System => {
@@ -87,7 +89,7 @@ impl Network {
     }
 }
 
-/// Dials with a timeout, and combines the small writes of each connection.
+/// Opens connections with a timeout. Each connection combines its small writes into larger ones.
 struct CoalescingDial {
     inner: Arc<dyn Dial>,
     connect_timeout: Duration,

@@ -18,8 +18,8 @@ pub use warning_limit::WarningLimit;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Maximum HTTP/2 frame size on every connection. With the default of 16 KiB, a batch of a few hundred sends takes two
-/// writes and wakes the reader twice.
+/// Maximum HTTP/2 frame size on every connection. The default of 16 KiB is too small: a batch of a few hundred queue
+/// sends would take two socket writes and wake the reader twice.
 pub const HTTP2_FRAME_BYTES: u32 = 64 << 10;
 
 /// One end of a byte stream supplied by a custom network.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Minimum time between two warnings. A refused node tries again several times a second.
+/// Minimum time between two warnings. Without this limit, a node whose connections are refused would flood the log,
+/// because it retries several times a second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]

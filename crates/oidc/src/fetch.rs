@@ -26,7 +26,7 @@ pub const MAX_DOCUMENT_BYTES: usize = 512 << 10;
 
 type AnyError = Box<dyn Error + Send + Sync>;
 
-/// The settings of a provider that say where its keys are.
+/// The settings of an identity provider that say where to fetch its public keys.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct KeySource {
     pub issuer: String,

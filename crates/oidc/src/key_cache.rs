@@ -1,7 +1,8 @@
-//! Caches the public keys of providers and keeps them fresh.
+//! Caches the public keys of OIDC identity providers and keeps them fresh.
 //!
-//! One task per provider does all fetches, so calls share a fetch and a cancelled call cannot abort one. The cache owns
-//! the tasks. Ages are measured with the monotonic clock.
+//! One background task per provider does all fetches of that provider's keys. Concurrent calls therefore share one
+//! fetch, and cancelling a call does not abort the fetch. The cache owns these tasks. The age of cached keys is
+//! measured with the monotonic clock.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -88,7 +89,8 @@ struct ProviderKeys {
     task: AbortOnDropHandle<()>,
 }
 
-/// The state that calls share with a provider's task. Fetches are numbered from 1.
+/// State shared between the background task that fetches an identity provider's keys and the calls that need those
+/// keys. Fetches are numbered from 1.
 #[derive(Debug, Clone)]
 struct FetchState {
     requested_fetch: u64,
@@ -126,8 +128,8 @@ impl ProviderKeys {
     async fn check_signature(&self, token: &UnverifiedToken<'_>) -> Option<SignatureCheck> {
         let mut state = self.state.borrow().clone();
         let mut check = state.check_signature(token);
-        // A running fetch may have read the keys before the provider added the token's key. Only the next fetch can
-        // prove that the provider does not have the key.
+        // A fetch that is already running may have read the keys before the provider added the key that signed this
+        // token. Only a fetch that starts after now can prove that the provider does not have that key.
         let decisive_fetch = state.started_fetch + 1;
         while check == SignatureCheck::UnknownKey && state.finished_fetch < decisive_fetch {
             state = self.request_and_await_fetch(state.finished_fetch + 1).await?;
@@ -147,8 +149,8 @@ impl ProviderKeys {
         });
         let mut changes = self.state.subscribe();
         let finished = changes.wait_for(|state| state.finished_fetch >= number);
-        // If the background task that fetches the keys ended just before this call, no fetch will finish. The time
-        // limit covers that case.
+        // If the background task that fetches the keys ended just before this call, no fetch will finish. The timeout
+        // keeps this call from waiting forever in that case.
         let state = timeout(2 * MIN_FETCH_INTERVAL + FETCH_TIMEOUT, finished).await.ok()?.ok()?;
         Some(state.clone())
     }

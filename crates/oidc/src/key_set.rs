@@ -26,8 +26,8 @@ pub enum SignatureCheck {
     Valid,
     /// The set has the key that the token names, and the signature is not from that key.
     Invalid,
-    /// No key of the set signed the token, and the token names no key of the set. The provider may have added the
-    /// signing key after the set was fetched.
+    /// The token names none of the known keys, and none of them matches its signature. The identity provider may have
+    /// added the signing key after the key set was fetched.
     UnknownKey,
 }
 

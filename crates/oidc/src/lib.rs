@@ -41,8 +41,9 @@ impl Verifier {
     /// wall clock. Waits for the provider only if the token's signing key is not cached. The future may be dropped at
     /// any time.
     ///
-    /// Errors: TOKEN_INVALID, TOKEN_EXPIRED, SCOPE_MISSING (no rule matches), PROVIDER_UNAVAILABLE. An error reveals
-    /// details of the settings only if the token's signature is valid.
+    /// Errors: TOKEN_INVALID, TOKEN_EXPIRED, SCOPE_MISSING (none of the provider's rules matches the token),
+    /// PROVIDER_UNAVAILABLE. An error reveals details of the provider's settings only if the token's signature is
+    /// valid.
     pub async fn verify(
         &self,
         token: &str,

@@ -18,7 +18,8 @@ pub fn map_claims(
     let participant = participant(token, provider)?;
     let matching = provider.rules.iter().find_map(|rule| Some((rule, rooms_if_matching(rule, token)?)));
     let (rule, rooms) = matching.ok_or_else(|| ApiError::scope_missing("claims that match a rule of its provider"))?;
-    // A newer gateway may have stored a role or a scope that this version does not know.
+    // The rule may name a role or a scope that this gateway does not know, if a gateway of a newer version stored the
+    // rule.
     let unknown = || invalid("the provider's rule for this token has a role or scope that this gateway does not know");
     let role = role(rule).ok_or_else(unknown)?;
     let rights = Rights::from_scopes(&rule.scopes).map_err(|_| unknown())?;
@@ -43,7 +44,7 @@ fn participant(token: &JsonObject, provider: &IdentityProvider) -> Result<Partic
     })
 }
 
-/// Returns the rooms that the rule opens to the token, or `None` if the rule does not match the token.
+/// Returns the rooms to which the rule gives the token access, or `None` if the rule does not match the token.
 fn rooms_if_matching(rule: &IdentityRule, token: &JsonObject) -> Option<AccessibleRooms> {
     if !rule.conditions.iter().all(|condition| holds(condition, token)) {
         return None;
@@ -74,7 +75,8 @@ fn equals(claim: &Value, text: &str) -> bool {
     }
 }
 
-/// Returns the claim with exactly this name, or else the nested claim that the name's dots lead to.
+/// Returns the claim with exactly this name. If there is none, reads the name as a dotted path such as `a.b`, and
+/// returns the nested claim at that path.
 fn find_claim<'a>(token: &'a JsonObject, name: &str) -> Option<&'a Value> {
     token.get(name).or_else(|| {
         let (outer, inner) = name.split_once('.')?;

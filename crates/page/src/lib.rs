@@ -13,8 +13,8 @@ use http::header::{
 };
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 
-/// Allows only the page's own files, and nothing from other hosts. Inline style attributes are allowed because they
-/// carry the colours of other users' cursors.
+/// The Content-Security-Policy header. It allows only the page's own files, and nothing from other hosts. Inline style
+/// attributes are allowed because they carry the colours of other users' cursors.
 const CONTENT_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; style-src-attr 'unsafe-inline'; \
                               img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; \
                               frame-ancestors 'none'";
@@ -29,7 +29,7 @@ const HEADERS: [(HeaderName, &str); 5] = [
     (CACHE_CONTROL, "no-cache"),
 ];
 
-/// One file of the page.
+/// One file of the web page that the gateway serves.
 struct Asset {
     path: &'static str,
     content_type: &'static str,
@@ -80,7 +80,8 @@ impl Asset {
         response
     }
 
-    /// Returns a hash of the file's bytes. It only needs to be stable within one build.
+    /// Returns a hash of the file's bytes, for the `ETag` header. The hash function may change between builds of the
+    /// program, which is harmless.
     fn etag(&self) -> HeaderValue {
         let mut hasher = DefaultHasher::new();
         self.bytes.hash(&mut hasher);

@@ -1,4 +1,4 @@
-//! Checks that the committed assets match a new build of their source.
+//! Checks that the web page's built files in the repository are identical to a fresh build from their source.
 
 use std::fs;
 use std::io::Write;

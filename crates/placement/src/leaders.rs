@@ -1,38 +1,42 @@
 //! Plans the transfers of leadership in a running cluster.
 //!
-//! A transfer briefly pauses a shard's clients, so the planner ignores small differences. It has three reasons for a
-//! transfer, the most urgent first:
+//! A transfer briefly pauses a shard's clients, so the planner ignores small imbalances between nodes. It has three
+//! reasons for a transfer, the most urgent first:
 //! 1. The leader's node is leaving.
-//! 2. A node has much more load than another node, and a busy shard can narrow the gap.
-//! 3. A node leads many more shards than another node, and the transfer does not widen the gap in load.
+//! 2. A node has much more load than another node, and transferring a busy shard's leadership would reduce the
+//!    difference.
+//! 3. A node leads many more shards than another node, and the transfer does not increase their difference in load.
 //!
-//! The planner does not combine a node's load and its number of leaders into one cost. With a combined cost, each burst
-//! of load on one shard would push the leaders of idle shards off that shard's node. They would all return after the
-//! burst.
+//! The planner does not combine a node's load and the number of shards that it leads into one cost. With a combined
+//! cost, a burst of load on one shard would make that shard's node give up the leadership of its idle shards. After the
+//! burst, all those leaderships would move back.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use conclave_types::{NodeUuid, ShardId};
 
-/// Log entries per second that count as noise. The planner subtracts this amount from every shard's load. With a simple
-/// cutoff instead, a load close to this amount would keep jumping between zero and its full value.
+/// Load, in log entries per second, that counts as noise. The planner subtracts this amount from every shard's load. If
+/// the planner instead just ignored loads below this amount, a load near the threshold would keep jumping between zero
+/// and its full value.
 const NOISE: u64 = 20;
 
-/// Margin for a leadership transfer that balances load. The receiving node's load after the transfer must be lower than
-/// the giving node's load before it, by this percentage and by at least [`MIN_LOAD_MARGIN`]. A transfer back needs the
-/// same margin, so small fluctuations do not move a shard back and forth.
+/// Minimum improvement, in percent, that justifies transferring a leadership to balance load. The new leader's node
+/// must end up with less load than the old leader's node had, by this percentage and by at least [`MIN_LOAD_MARGIN`]. A
+/// transfer back needs the same improvement, so small fluctuations do not move a leadership back and forth.
 const LOAD_MARGIN_PERCENT: u64 = 25;
 
-/// Minimum margin, in log entries per second, when a leadership is transferred to balance load. The new leader's node
-/// must end up more than this far below the load that the old leader's node had.
+/// Minimum gain, in log entries per second, of a leadership transfer that balances load. The gain is the load of the
+/// old leader's node before the transfer, minus the load of the new leader's node after it. The gain must exceed this
+/// value.
 const MIN_LOAD_MARGIN: u64 = 2 * NOISE;
 
-/// Minimum load of a shard whose leadership is transferred to balance load, as a percentage of the mean load of the
-/// shards that its node leads.
+/// Minimum load that a shard needs before the planner transfers its leadership to balance load. The value is a
+/// percentage of the mean load of all shards that the same node leads.
 const MIN_RELIEF_PERCENT: u64 = 25;
 
-/// Two nodes are balanced if their numbers of leaders differ by at most one, or by this percentage of the mean.
+/// Two nodes are balanced if the numbers of shards that they lead differ by at most one, or by at most this percentage
+/// of the mean number per node.
 const COUNT_TOLERANCE_PERCENT: u64 = 15;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,7 +45,7 @@ pub struct LedShard {
     pub leader: NodeUuid,
     /// The other nodes that may take the shard's leadership now.
     pub candidates: Vec<NodeUuid>,
-    /// Log entries per second.
+    /// The shard's load, in log entries per second.
     pub load: u64,
 }
 
@@ -77,13 +81,14 @@ pub fn plan_leader_transfers(input: &LeaderInput, limit: usize) -> Vec<LeaderTra
 
 struct Planner {
     nodes: Vec<Node>,
-    /// The transfers that are still possible.
+    /// The leadership transfers that the planner can still choose from.
     choices: Vec<Choice>,
     /// The largest accepted difference between two nodes' numbers of leaders.
     count_tolerance: u64,
 }
 
-/// A node with the number and the load of the shards that it leads after the transfers planned so far.
+/// A node, with the number of shards that it leads and their total load. Both figures include the transfers planned so
+/// far.
 struct Node {
     uuid: NodeUuid,
     is_leaving: bool,
@@ -91,7 +96,7 @@ struct Node {
     load: u64,
 }
 
-/// A possible transfer. `from` and `to` are indexes into [`Planner::nodes`].
+/// A possible transfer of a shard's leadership. `from` and `to` are indexes into [`Planner::nodes`].
 #[derive(Clone, Copy)]
 struct Choice {
     shard: ShardId,
@@ -114,7 +119,7 @@ impl Planner {
         let shards: BTreeMap<ShardId, &LedShard> = input.shards.iter().map(|led| (led.shard, led)).collect();
         let mut choices = Vec::new();
         for led in shards.values() {
-            // The upper limit keeps the sums of loads from overflowing.
+            // Cap the load at `u32::MAX`, so that sums of loads cannot overflow.
             let load = led.load.saturating_sub(NOISE).min(u32::MAX.into());
             let from = index_of(&mut nodes, led.leader);
             nodes[from].count += 1;
@@ -128,9 +133,9 @@ impl Planner {
         Planner { nodes, choices, count_tolerance }
     }
 
-    /// Chooses a leadership transfer for the busiest shard whose leader is on a leaving node. If that shard has any
-    /// load, the new leader is the candidate with the least load. Otherwise it is the candidate that leads the fewest
-    /// shards.
+    /// Chooses a leadership transfer for the busiest shard whose leader is on a node that is leaving the cluster. If
+    /// that shard has any load, the leadership goes to the eligible node with the least load. If the shard is idle, it
+    /// goes to the eligible node that leads the fewest shards.
     fn transfer_from_leaving_node(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let receiver = if load > 0 { (to.load, to.count) } else { (to.count, to.load) };
@@ -138,7 +143,8 @@ impl Planner {
         })
     }
 
-    /// Chooses the transfer that lowers the sum of the nodes' squared loads the most.
+    /// Chooses the leadership transfer that balances the load best, measured by how much it lowers the sum of the
+    /// nodes' squared loads.
     fn choose_transfer_to_balance_load(&self) -> Option<Choice> {
         self.best(|load, from, to| {
             let margin = from.load.checked_sub(to.load + load)?;
@@ -157,8 +163,9 @@ impl Planner {
         })
     }
 
-    /// Returns the choice with the lowest rank. `rank` gets the shard's load, the giving node and the receiving node,
-    /// and returns `None` to reject the choice. Ties go to the lowest shard id and then to the lowest uuid.
+    /// Returns the possible leadership transfer with the lowest rank. `rank` gets the shard's load, the current
+    /// leader's node and the new leader's node, and returns `None` to reject the transfer. Ties go to the lowest shard
+    /// id, and then to the lowest uuid of the new leader's node.
     fn best<R: Ord>(&self, rank: impl Fn(u64, &Node, &Node) -> Option<R>) -> Option<Choice> {
         let ranked = self.choices.iter().filter_map(|choice| {
             let to = &self.nodes[choice.to];

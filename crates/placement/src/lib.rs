@@ -3,8 +3,9 @@
 //! All functions are pure: the same input gives the same answer on every machine and in every version. This crate must
 //! not know the cluster table, time, or how a replica is moved. It computes a plan, and the metadata group commits it.
 //!
-//! Start with [`slots`] (used for routing), then [`mod@plan`]; [`ring`] gives the node order that a plan starts from.
-//! In a running cluster, [`moves`] decides which replicas move, and [`leaders`] which leaderships move.
+//! Start reading at [`slots`], which is used for routing. Then read [`mod@plan`], which assigns shards to nodes,
+//! beginning with the order of nodes that [`ring`] gives. In a running cluster, [`moves`] decides which replicas move,
+//! and [`leaders`] which leaderships move.
 
 pub mod leaders;
 pub mod moves;

@@ -6,9 +6,10 @@
 //! 3. The number of pairs of replicas that belong to one shard and share a zone.
 //! 4. The imbalance: the sum, over all nodes that are up, of the squared number of replicas divided by the weight.
 //!
-//! Every move lowers one of these numbers and raises no more urgent one. This also holds if the caller executes only
-//! part of a plan: the first move of each of some shards. A caller that repeatedly does so and plans again therefore
-//! never returns to an earlier placement, and finally gets an empty plan. This assumes that the nodes stay the same.
+//! Every move lowers one of these four numbers, and never raises a number that comes earlier in the list. This also
+//! holds if the caller executes only part of a plan, by picking some shards and making only the first move of each. So
+//! a caller that alternates between planning and moving never returns to an earlier placement, and finally gets an
+//! empty plan. This assumes that the nodes stay the same.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -28,8 +29,8 @@ pub struct MoveInput {
     pub nodes: Vec<PlanNode>,
     /// Target number of replicas per shard. A target of 0 counts as 1, so that no shard loses its last replica.
     pub replication: usize,
-    /// The nodes that hold each shard, indexed by shard id. A node that is missing from `nodes` is treated as leaving.
-    /// If a shard has replicas on several leaving nodes, the replica on the missing node moves first.
+    /// The nodes that hold each shard, indexed by shard id. A node that appears here but not in `nodes` is treated as
+    /// leaving the cluster. Its replica of a shard moves before that shard's replicas on other leaving nodes.
     pub shards: Vec<Vec<NodeUuid>>,
 }
 
@@ -42,14 +43,15 @@ pub struct PlannedMove {
     pub to: Option<NodeUuid>,
 }
 
-/// Returns the moves that are needed, most urgent first. The list is empty only if nothing is left to move.
+/// Returns the replica moves that the cluster needs, most urgent first. The list is empty only if no replica needs to
+/// move.
 ///
-/// The list may name a shard more than once, and a shard's moves must be executed in order. Different shards are
-/// independent: the caller may skip any of them.
+/// The list may name a shard more than once, and a shard's moves must be executed in order. Moves of different shards
+/// are independent, so the caller may skip all moves of any shard.
 ///
 /// Executing the whole list restores the number of replicas and their spread over zones. The nodes' loads may still be
-/// slightly uneven afterwards, because the list omits any move that would worsen the balance if the caller skipped
-/// other shards. The next plan contains the omitted moves.
+/// slightly uneven afterwards, because the list omits some balancing moves. A move is omitted if it could worsen the
+/// balance when the caller skips the moves of other shards. The next plan contains the omitted moves.
 pub fn plan_moves(input: &MoveInput) -> Vec<PlannedMove> {
     let replication = input.replication.max(1);
     let mut layout = Layout::new(input);
@@ -69,7 +71,8 @@ pub fn plan_moves(input: &MoveInput) -> Vec<PlannedMove> {
     moves
 }
 
-/// Applies `next_step` to the shards in turn, until it finds no step for any shard.
+/// Calls `next_step` for each shard in turn, and applies the returned step to `layout`. Repeats until no shard has a
+/// step left.
 fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, ShardId) -> Option<Step>) {
     let mut unfinished: Vec<ShardId> = layout.shard_ids().collect();
     while !unfinished.is_empty() {
@@ -78,8 +81,8 @@ fn move_until_done(layout: &mut Layout, next_step: impl Fn(&Layout, ShardId) -> 
 }
 
 fn vacate_leaving_node(layout: &Layout, shard: ShardId, replication: usize) -> Option<Step> {
-    // Taking the highest index prefers a node that is missing from the planner's input. Such nodes count as leaving,
-    // and are numbered after all others.
+    // Vacate first a node that is missing from the planner's input. Such nodes count as leaving and have the highest
+    // indexes, so `max` picks one of them if there is any.
     let from = layout.holders_in_state(shard, NodeState::Leaving).max()?;
     let to = if layout.holders(shard).len() > replication { None } else { Some(best_target(layout, shard)?) };
     Some(Step { from: Some(from), to })
@@ -106,8 +109,8 @@ fn spread_over_zones(layout: &Layout, shard: ShardId) -> Option<Step> {
     Some(Step { from: Some(node_to_lose_replica(layout, shard)?), to: Some(best_target(layout, shard)?) })
 }
 
-/// False while only some nodes have a zone, as during a rolling upgrade that introduces zones. Leaving nodes do not
-/// count, because a lost node may never report its zone.
+/// True if every node has a zone. Some nodes lack one during a rolling upgrade that introduces zones. Nodes that are
+/// leaving the cluster are ignored, because a lost node may never report its zone.
 fn zones_are_complete(nodes: &[PlanNode]) -> bool {
     nodes.iter().all(|node| node.state == NodeState::Leaving || !node.zone.is_empty())
 }
@@ -134,7 +137,7 @@ fn node_to_lose_replica(layout: &Layout, shard: ShardId) -> Option<usize> {
     nodes_with_lowest_rank(holders, rank).max_by_key(|node| layout.nodes[*node].ring_distance(shard))
 }
 
-/// Returns the nodes that share the lowest rank.
+/// Returns all nodes for which the function `rank` gives the lowest value.
 fn nodes_with_lowest_rank<R: Ord + Copy>(
     nodes: impl Iterator<Item = usize>,
     rank: impl Fn(usize) -> R,
@@ -144,7 +147,8 @@ fn nodes_with_lowest_rank<R: Ord + Copy>(
     ranked.into_iter().filter(move |(rank, _)| Some(*rank) == lowest).map(|(_, node)| node)
 }
 
-/// Sorts moves of equal urgency so that the receiving nodes take turns. Each shard's moves keep their order.
+/// Reorders replica moves of equal urgency so that their destination nodes alternate. The moves of each shard keep
+/// their order.
 fn interleave(moves: Vec<PlannedMove>) -> impl Iterator<Item = PlannedMove> {
     let mut moves_of_shard = BTreeMap::<ShardId, usize>::new();
     let mut turns_of_node = BTreeMap::<(usize, Option<NodeUuid>), usize>::new();

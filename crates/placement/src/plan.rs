@@ -145,8 +145,8 @@ struct Planner<'a> {
     replication: usize,
     /// For each shard, all nodes that are up, the most preferred first.
     order: Vec<Vec<usize>>,
-    /// For each shard, the nodes that hold a replica now. Nodes that are up come first, in order of preference;
-    /// draining nodes come last.
+    /// For each shard, the nodes that hold a replica now. Nodes that are up come first, sorted as in `order`; draining
+    /// nodes come last.
     current: Vec<Vec<usize>>,
     current_leader: Vec<Option<usize>>,
     /// Maximum number of replicas of one shard in one zone.
@@ -204,7 +204,8 @@ impl<'a> Planner<'a> {
         self.fill_regardless_of_load(&mut assignment);
         let mut replicas = assignment.into_nodes_per_shard();
         for (nodes, order) in replicas.iter_mut().zip(&self.order) {
-            // Draining nodes are not in `order` and sort last.
+            // Sort the shard's nodes by their position in `order`. Nodes that are being drained are not in `order`, so
+            // they sort last.
             nodes.sort_by_key(|node| {
                 (order.iter().position(|candidate| candidate == node).unwrap_or(usize::MAX), *node)
             });
@@ -212,7 +213,8 @@ impl<'a> Planner<'a> {
         replicas
     }
 
-    /// Returns the maximum number of replicas for each node. Draining nodes keep their replicas and need no bound.
+    /// Returns the maximum number of replicas for each node. Replicas on draining nodes stay where they are, so only
+    /// the other replicas are divided among the nodes that are up.
     fn max_replicas_per_node(&self) -> Vec<usize> {
         let draining = |nodes: &Vec<usize>| nodes.iter().filter(|node| !self.is_up(**node)).count();
         let held_by_draining: usize = self.current.iter().map(draining).sum();
@@ -227,9 +229,9 @@ impl<'a> Planner<'a> {
         (0..self.nodes.len()).map(weight).collect()
     }
 
-    /// Keeps replicas on their current nodes where possible. Each shard ranks its current nodes by preference. The
-    /// first pass assigns every shard to its first-ranked node, the second pass to its second-ranked node, and so on. A
-    /// node that reaches its load limit therefore loses the shards that prefer it least.
+    /// Keeps replicas on their current nodes where possible. Each shard's current nodes are listed in order of
+    /// preference. The first pass assigns every shard to the first node in its list, the second pass to the second
+    /// node, and so on. A node that reaches its load limit therefore gives up the shards in whose lists it comes last.
     fn keep_current_replicas(&self, assignment: &mut Assignment) {
         let most = self.current.iter().map(Vec::len).max().unwrap_or(0);
         for rank in 0..most {
@@ -250,8 +252,8 @@ impl<'a> Planner<'a> {
     fn fill(&self, assignment: &mut Assignment, zones: Zones) {
         let options = |nodes: &[usize], shard: usize, given_up: Option<usize>| -> Vec<usize> {
             let current = self.current[shard].iter().filter(|node| self.is_up(**node));
-            // Try the shard's current nodes first. An earlier plan may have put a replica into a zone that already had
-            // its share of the shard's replicas. Without this preference, every new plan could move that replica again.
+            // Try the shard's current nodes first. An earlier plan may have had to put an extra replica of the shard
+            // into one zone. Without this preference, every new plan could move that extra replica to a different node.
             let preferred = current.chain(&self.order[shard]).copied();
             let allowed = |node: &usize| match zones {
                 Zones::Spread => self.zone_has_room_for_replica(nodes, given_up, *node),

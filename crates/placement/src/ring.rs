@@ -6,8 +6,8 @@
 //!   weight.
 //! - `hashring` hashes through Rust's `Hash` trait, whose output is not portable. The key types here write explicit
 //!   bytes into a fixed hash function.
-//! - `hashring` returns one point twice when asked for as many replicas as the ring has points. This module asks for
-//!   one replica less, and gets each point once.
+//! - If asked for as many replicas as the ring has points, `hashring` returns one of the points twice. This module asks
+//!   for one replica fewer, which returns every point exactly once.
 
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};
@@ -24,7 +24,7 @@ pub struct Ring {
 }
 
 impl Ring {
-    /// A ring of nodes with their weights, in any order.
+    /// Builds a consistent-hash ring from nodes and their weights. The order of `nodes` does not matter.
     pub fn new(nodes: impl IntoIterator<Item = (NodeUuid, u16)>) -> Ring {
         let mut points = BTreeSet::new();
         let mut names = BTreeSet::new();
@@ -53,8 +53,9 @@ impl Ring {
     }
 }
 
-/// One node's points on the ring. Comparing a few nodes by [`NodePoints::distance`] gives the order of
-/// [`Ring::candidates`], which is much slower because it walks the whole ring for each shard.
+/// One node's points on the hash ring. Sorting nodes by [`NodePoints::distance`] gives the same order as
+/// [`Ring::candidates`]. For a few nodes, sorting is much faster, because `candidates` walks the whole ring for each
+/// shard.
 pub(crate) struct NodePoints {
     sorted_hashes: Vec<u64>,
 }
@@ -67,7 +68,8 @@ impl NodePoints {
         NodePoints { sorted_hashes }
     }
 
-    /// Returns the distance along the ring from the shard to the node's next point. A shard prefers the nearest node.
+    /// Returns the distance along the consistent-hashing ring from the shard's hash to this node's next point. A shard
+    /// prefers the node with the smallest distance.
     pub(crate) fn distance(&self, shard: ShardId) -> u64 {
         let start = xxh3_64(&shard.0.to_be_bytes());
         let next = self.sorted_hashes.partition_point(|hash| *hash < start);
@@ -139,8 +141,8 @@ mod tests {
         assert!((0..256).all(|shard| up.candidates(ShardId(shard)) == down.candidates(ShardId(shard))));
     }
 
-    /// The node order must be the same in every release. If it changed, the first plan after an upgrade would move
-    /// replicas.
+    /// The order in which the hash ring ranks the nodes for a shard must be the same in every release. If it changed,
+    /// the first placement plan after an upgrade would move replicas.
     #[test]
     fn ring_order_matches_the_recorded_values() {
         let order = |shard| ring(1..=5).candidates(ShardId(shard)).iter().map(|node| node.0[0]).collect::<Vec<_>>();

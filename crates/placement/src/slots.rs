@@ -27,7 +27,7 @@ pub fn shard_of(slot: Slot, shard_count: u16) -> ShardId {
     ShardId(slot.0 / slots_per_shard(shard_count))
 }
 
-/// The slots of a shard.
+/// Returns the range of hash slots that belong to a shard.
 pub fn slots_of(shard: ShardId, shard_count: u16) -> Range<u16> {
     let length = slots_per_shard(shard_count);
     shard.0 * length..(shard.0 + 1) * length

@@ -1,4 +1,5 @@
-//! Generates `code_of` in `src/status.rs` from the option `code` of each error reason.
+//! Generates the function `code_of` for `src/status.rs`. The function maps each error reason to the gRPC code in the
+//! reason's protobuf option `code`.
 
 use protox::prost_reflect::DescriptorPool;
 

@@ -32,7 +32,7 @@ pub fn generate(services: &[Service]) -> String {
     format!(
         "/// All methods of `conclave.v1`.
         pub const METHODS: &[Method] = &[{table}];
-        /// Returns the room's revision that a reply belongs to; 0 for none.
+        /// Returns the room revision that a reply carries, or 0 if it carries none.
         pub fn revision_of(body: &server_frame::Body) -> u64 {{ match body {{ {revisions} _ => 0 }} }}
         {calls} {framed} {}",
         lists.concat()

@@ -33,9 +33,9 @@ pub struct Method {
     pub frame: Option<FieldDescriptor>,
     /// True if the response has a field `revision`.
     pub has_revision: bool,
-    /// True if the response has a nested `conclave.v1` message, which makes the response's Rust type large. The
-    /// `ServerFrame` body enum boxes large responses. Without the box, every reply would take as much memory as the
-    /// largest response, even the very frequent `SendItems` reply.
+    /// True if the response has a nested `conclave.v1` message, which makes the response's Rust type large. The enum
+    /// for the body of a `ServerFrame` holds such a response in a `Box`. Otherwise every variant would be as large as
+    /// the largest response, including the very frequent `SendItems` reply.
     pub has_large_response: bool,
 }
 

@@ -28,7 +28,8 @@ fn public_proto_file_descriptors() -> Vec<FileDescriptorProto> {
     set.file.into_iter().filter(|file| file.package() == PACKAGE).collect()
 }
 
-/// Returns every message of a file, including nested ones, with its location path. Skips generated map entry types.
+/// Returns every message of a proto file, including nested ones, with its source location path as `descriptor.proto`
+/// defines it. Skips generated map entry types.
 fn messages(file: &FileDescriptorProto) -> Vec<(String, Vec<i32>, &DescriptorProto)> {
     let mut found = Vec::new();
     let mut open: Vec<_> = children("", &[], FILE_MESSAGE, &file.message_type);
@@ -77,7 +78,7 @@ pub(crate) fn error_reasons() -> Vec<ErrorReason> {
     error_reasons_with_comments().into_iter().map(|(reason, _)| reason).collect()
 }
 
-/// Every reason with the comment it has in `error_reason.proto`.
+/// Returns every error reason with its comment from `error_reason.proto`.
 pub(crate) fn error_reasons_with_comments() -> Vec<(ErrorReason, String)> {
     let mut reasons = Vec::new();
     for file in public_proto_file_descriptors() {
@@ -121,7 +122,7 @@ fn field_1_of_every_request_is_its_resource() {
         let all = files.iter().flat_map(messages);
         let (_, _, message) = all.into_iter().find(|(name, ..)| name == input).expect("the request is in the package");
         // Skip the methods whose requests need no resource name for routing. `Connect` names its room in its first
-        // frame, and the gateway itself answers `GetLimits` and the methods for projects.
+        // frame. `GetLimits` and the methods for projects are not routed, because the gateway answers them itself.
         let rules = METHODS.iter().find(|rules| rules.name == method.name()).expect("rules of each method");
         if matches!(rules.kind, Kind::Session | Kind::Limits | Kind::Project) {
             continue;
@@ -142,7 +143,8 @@ fn assert_field_1_is_a_string_named(message: &DescriptorProto, names: &[&str]) {
 }
 
 /// A gateway resumes all server streams with the same code. That code reads each response's `revision` and sets the
-/// request's `after_revision`. Every stream response must therefore have the same fields as a session's event frames.
+/// request's `after_revision`. All stream responses must therefore have the same fields, namely those of a session's
+/// event frames.
 #[test]
 fn server_streams_have_the_fields_needed_to_resume() {
     let files = public_proto_file_descriptors();

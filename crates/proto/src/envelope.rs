@@ -1,8 +1,8 @@
 //! Lets a gateway read a few fields of a request without decoding the rest. From a request, it reads the resource name
 //! (field 1). From a session frame, it reads the envelope (the numeric header fields) and the kind of the body.
 //!
-//! The parser copies nothing and skips payloads by their length. A gateway can therefore forward frames of features
-//! that its version does not know. The host later decodes the same bytes with generated code. The parser rejects a
+//! The parser copies nothing and skips payloads by their length. A gateway can therefore forward frames whose bodies
+//! are newer than its own version. The host later decodes the same bytes with generated code. The parser rejects a
 //! frame with two bodies, because gateway and host could interpret such a frame differently.
 
 mod again;
@@ -37,8 +37,8 @@ pub mod body {
     pub const PONG: u32 = 16;
     pub const SUBSCRIBED: u32 = 17;
 
-    // Field numbers of the few RPC requests that gateways or hosts inspect without decoding the whole frame.
-    // `crate::methods` has the field numbers of all RPCs.
+    // Field numbers, within a session frame, of the few requests that gateways or hosts inspect without decoding the
+    // whole frame. `crate::methods` has the field numbers of all requests.
     pub const SEND_ITEMS: u32 = 21;
     pub const ATTACH_PARTICIPANT: u32 = 68;
     pub const DETACH_PARTICIPANT: u32 = 69;
@@ -85,7 +85,8 @@ impl<'a> ClientEnvelope<'a> {
         self.message(body::HELLO)
     }
 
-    /// Returns the encoded `Subscribe` if that is the frame's body. The subscription number is in the envelope.
+    /// Returns the encoded `Subscribe` if that is the frame's body. The subscription number is not part of the body,
+    /// but a field of the frame itself.
     pub fn subscribe(&self) -> Option<&'a [u8]> {
         self.message(body::SUBSCRIBE)
     }
@@ -119,7 +120,7 @@ pub struct ServerEnvelope<'a> {
 }
 
 impl<'a> ServerEnvelope<'a> {
-    /// Reads the envelope of a `ServerFrame`.
+    /// Reads only those fields of an encoded `ServerFrame` that a gateway needs in order to forward it.
     pub fn peek(frame: &'a [u8]) -> Result<Self, Malformed> {
         let ([reply_to, revision, subscription], body) = peek(frame)?;
         Ok(ServerEnvelope { reply_to, revision, subscription, body })
@@ -132,14 +133,15 @@ pub fn peek_resource_name(request: &[u8]) -> Result<Option<&str>, Malformed> {
     let mut resource = None;
     for field in Fields::of(request) {
         if let (1, value) = field? {
-            // The last occurrence wins, as in generated code.
+            // If field 1 occurs several times, the last value wins, as in the generated protobuf decoder.
             resource = Some(value.text()?);
         }
     }
     Ok(resource)
 }
 
-/// Field number of `after_revision` in `Subscribe` and stream requests, and of `revision` in server stream elements.
+/// Protobuf field number of `after_revision` in `Subscribe` and in requests that open a server stream. The field
+/// `revision` in the responses of a server stream has the same number.
 const REVISION: u32 = 2;
 
 /// Returns the `revision` field of one encoded response of a server stream, or 0 if the field is absent.
@@ -153,7 +155,8 @@ pub fn peek_revision(element: &[u8]) -> Result<u64, Malformed> {
     Ok(revision)
 }
 
-/// Parses a client or server frame. Both have three integers in fields 1 to 3, and a body in field 10 or above.
+/// Parses the top-level fields of a client or server frame, without decoding the body. Both kinds of frame have three
+/// integers in fields 1 to 3, and a body in field 10 or above.
 fn peek(frame: &[u8]) -> Result<([u64; 3], Option<Body<'_>>), Malformed> {
     let (mut numbers, mut body) = ([0; 3], None);
     for field in Fields::of(frame) {

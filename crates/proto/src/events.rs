@@ -1,9 +1,8 @@
 //! Encodes outgoing events once and shares the bytes among all recipients.
 //!
 //! [`EventBatch`] replaces `conclave.v1.EventBatch` in the generated code. A batch holds already encoded events in
-//! shared buffers. A host puts the same buffers into the frames of all recipients. Sending a batch therefore only
-//! copies its bytes once per recipient, and encodes no event again. A recipient decodes the batch with
-//! [`EventBatch::events`].
+//! shared buffers. A host puts the same buffers into the frames of all recipients. Sending a batch to a recipient
+//! therefore only copies the encoded bytes. A recipient decodes the batch with [`EventBatch::events`].
 
 use bytes::{Buf, BufMut, Bytes};
 use conclave_types::Timestamp;
@@ -39,7 +38,8 @@ impl EncodedEvent {
         EncodedEvent(event.encode_to_vec().into())
     }
 
-    /// Sets the event's `commit_revision`. Copies the event, unless the revision is 0.
+    /// Returns a copy of the event with `commit_revision` set. If `revision` is 0, returns the event itself without
+    /// copying.
     pub fn with_commit_revision(self, revision: u64) -> Self {
         if revision == 0 {
             return self;
@@ -69,8 +69,9 @@ impl EncodedEvent {
         })
     }
 
-    /// Encodes a `DocumentUpdate` event with a whole update, copying it once. `state` is true for a catch-up update,
-    /// which brings the client's copy up to the event's revision. It is false for a single update that a client pushed.
+    /// Encodes a `DocumentUpdate` event that carries `update` in one piece. Copies `update` once. `state` is true for a
+    /// catch-up update, which brings the client's copy of the document up to the event's revision. It is false for a
+    /// single update that a client pushed.
     pub fn document_update(
         revision: u64,
         time: Timestamp,
@@ -83,7 +84,7 @@ impl EncodedEvent {
         Self::document_update_part(revision, Some(time), participant, &part)
     }
 
-    /// Encodes a `DocumentUpdate` event with one part of an update, copying it once.
+    /// Encodes a `DocumentUpdate` event that carries one part of a Yjs update. Copies the part's bytes only once.
     pub fn document_update_part(
         revision: u64,
         time: Option<Timestamp>,

@@ -16,7 +16,8 @@ use crate::wire::Fields;
 
 /// Maximum length of an item's content type.
 pub const MAX_CONTENT_TYPE_BYTES: usize = 128;
-/// Maximum total size of the keys and values of an item's headers, which are read with every delivery.
+/// Maximum total size of the keys and values of an item's headers. Headers are limited because every delivery of the
+/// item reads them.
 pub const MAX_HEADERS_BYTES: usize = 16 << 10;
 
 /// A `SendItemsRequest` in which each item has only a body and possibly a content type. All items are within the size
@@ -68,7 +69,7 @@ fn is_item_without_options(item: &[u8]) -> bool {
         })
 }
 
-/// Encodes decoded items and checks each against the item limits. Encoding copies each item's body once.
+/// Encodes the items as protobuf and checks each against the item limits. Encoding copies each item's body once.
 pub fn encode_items(items: &[v1::NewItem]) -> Result<Vec<Bytes>, ApiError> {
     check_item_count(items.len())?;
     let encode = |(index, item): (usize, &v1::NewItem)| {
@@ -207,8 +208,8 @@ mod tests {
         assert!(read(vec![plain; MAX_BATCH_ITEMS]).is_some());
 
         // Build an item whose encoding has two body fields that together exceed the size limit.
-        // `is_item_without_options` must reject this item, because the host would store both bodies. The generated
-        // decoder keeps only the last body.
+        // `is_item_without_options` must reject this item, because the host would store its raw bytes with both bodies.
+        // The item must go to the generated decoder instead, which keeps only the last body.
         let half = item(vec![0; MAX_ITEM_BYTES / 2 + 1]).encode_to_vec();
         assert!(is_item_without_options(&half) && !is_item_without_options(&[&half[..], &half].concat()));
     }

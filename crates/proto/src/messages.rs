@@ -82,8 +82,9 @@ pub fn encode_required_message(message: Option<&v1::NewMessage>) -> Result<Bytes
     encode_message(message.ok_or_else(missing)?)
 }
 
-/// Stores `found` in `message`, and fails if the request already had a message field. Generated code would merge two
-/// such fields, but this parser forwards the message as one slice of the request.
+/// Stores `found`, the bytes of the request's message field, in `message`. Fails if the field occurs a second time.
+/// Generated protobuf code would merge the two occurrences, but this parser cannot, because it forwards the message as
+/// one slice of the request.
 fn only<'a>(message: &mut Option<&'a [u8]>, found: &'a [u8]) -> Result<(), Malformed> {
     match message.replace(found) {
         None => Ok(()),

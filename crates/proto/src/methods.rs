@@ -25,11 +25,12 @@ pub struct Method {
     pub resume: Resume,
     /// The feature level that introduced the method.
     pub feature_level: FeatureLevel,
-    /// Field numbers of the request id and of the flag for at-most-once delivery, if the request has these fields. A
+    /// Protobuf field numbers of the request id and of the at-most-once flag, if the request has these fields. A
     /// gateway uses the numbers to read both fields without decoding the whole request.
     pub request_id_field: Option<u32>,
     pub at_most_once_field: Option<u32>,
-    /// The method's field number in client and server frames; `None` if it is not available in sessions.
+    /// Protobuf field number that carries the method's request and response in the frames of a session. `None` if
+    /// sessions cannot call the method.
     pub frame_field: Option<u32>,
 }
 

@@ -21,7 +21,7 @@ impl RoomsPage {
     /// Position of the first page.
     pub const FIRST: RoomsPage = RoomsPage { shard: ShardId(0), after: None };
 
-    /// Reads a request's page token; empty is the first page.
+    /// Parses a request's page token. An empty token stands for the first page.
     pub fn from_page_token(token: &str) -> Result<RoomsPage, ApiError> {
         match token {
             "" => Ok(RoomsPage::FIRST),

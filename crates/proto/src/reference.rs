@@ -3,7 +3,7 @@
 //! Each page is a pure function of the public package's descriptor or of the limit constants. Tests compare the
 //! generated text with the committed page, so the pages cannot become outdated.
 //!
-//! Start with [`package`], which reads the descriptor.
+//! Start reading at [`package`], which parses the protobuf descriptor of the public API.
 
 mod api;
 mod errors;

@@ -200,7 +200,8 @@ impl SubscribedResource {
     }
 }
 
-/// Splits a resource name into its room and the part after `collection`.
+/// Splits a resource name into its room and the name that follows `collection`. For example, with the collection
+/// `queues/`, the name `rooms/lab/queues/jobs` gives `lab` and `jobs`.
 fn split_room_and_child_name<'a>(
     text: &'a str,
     collection: &str,

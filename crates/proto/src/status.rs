@@ -1,8 +1,9 @@
 //! Converts errors to gRPC statuses, and reads the details back from a status.
 //!
-//! Every status carries a `google.rpc.ErrorInfo` with the domain `conclave` and a reason from `error_reason.proto`
-//! without its prefix. [`code_of`] maps each reason to its code. A unary call ends with a [`tonic::Status`]; a session
-//! frame is answered by a [`google.rpc.Status`](crate::google::rpc::Status) with the same content.
+//! Every status carries a `google.rpc.ErrorInfo` with the domain `conclave` and a reason. The reason is a name from
+//! `error_reason.proto` without the prefix `ERROR_REASON_`. [`code_of`] maps each reason to its gRPC status code. A
+//! unary call ends with a [`tonic::Status`]; a session frame is answered by a
+//! [`google.rpc.Status`](crate::google::rpc::Status) with the same content.
 
 mod errors;
 

@@ -56,7 +56,8 @@ pub struct Packed<'a> {
 }
 
 impl Packed<'_> {
-    /// Returns the number of elements, assuming that the list is well formed.
+    /// Returns the number of varints that are left in this packed list. The count is correct only if the list is well
+    /// formed.
     pub fn count_hint(&self) -> usize {
         self.rest.rest.iter().filter(|byte| **byte < 0x80).count()
     }
@@ -150,7 +151,7 @@ const MAX_VARINT_BYTES: usize = 10;
 impl<'a> Iterator for Fields<'a> {
     type Item = Result<(u32, Value<'a>), Malformed>;
 
-    // Inlining this function and its helpers about halves the time per field.
+    // Inlining this function and its helpers roughly halves the time to parse a field.
     #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         if self.rest.is_empty() {

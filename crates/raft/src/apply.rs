@@ -52,16 +52,17 @@ struct Compaction {
     bytes: u64,
 }
 
-/// Progress that the applier publishes to other tasks.
+/// Progress that the task that applies log entries publishes to other tasks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ApplyProgress {
     /// Leader and term of the last applied entry.
     pub(crate) leadership: Option<LeaderTerm>,
-    /// Number of times that the log has grown enough to need compaction.
+    /// Counter that rises by one each time the Raft log has grown enough to need compaction.
     pub(crate) compactions_due: u64,
 }
 
-/// A new applier, with one channel that reports its progress and one that closes when the applier is dropped.
+/// A newly created `Applier`, which applies committed entries to the state machine. `progress` reports its progress,
+/// and `gone` closes when it is dropped.
 pub(crate) struct Opened {
     pub(crate) applier: Applier,
     pub(crate) progress: watch::Receiver<ApplyProgress>,
@@ -191,8 +192,8 @@ impl Applier {
         writes.put(Family::State, key, value);
     }
 
-    /// Publishes the leader of the last applied entry and the need for a log compaction. Wakes the watching tasks only
-    /// if the leader changed or a log compaction is due.
+    /// Publishes which leader wrote the last applied entry, and whether a log compaction is due. Wakes the watching
+    /// tasks only if that leader changed or a log compaction is due.
     fn report(&mut self, bytes: u64) {
         let leadership = self.applied.map(|applied| applied.leader_id.into());
         let end = self.applied.map_or(0, |applied| applied.index + 1);

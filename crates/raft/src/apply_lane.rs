@@ -1,9 +1,10 @@
-//! Serializes the writers of a replica's state.
+//! Ensures that only one writer at a time changes a replica's state.
 //!
 //! The state has three writers: apply, snapshot installation and local (unreplicated) writes. Only one of them runs at
-//! a time. Apply and local writes hold a lock from their first read to their write. A snapshot installation waits for
-//! the disk, which takes too long to hold that lock. Instead, the installation sets the phase to `Replacing`, and local
-//! writes wait until that phase ends. So the state never changes between the reads and the write of a local write.
+//! a time. Apply and local writes hold a lock from their first read until they have written. A snapshot installation
+//! cannot hold that lock, because it spends too long waiting for the disk. Instead, the installation sets the phase to
+//! `Replacing`, and local writes wait until that phase ends. So the state that a local write has read cannot change
+//! before that write is done.
 //!
 //! ```text
 //! Open -- an installation begins --> Replacing -- it is done --> Open
@@ -29,7 +30,7 @@ pub(crate) struct StateWriteLock {
     reopened: Notify,
 }
 
-/// State of the replica that decides if local (unreplicated) writes run, wait or fail.
+/// The replica's current phase, which determines whether a local (unreplicated) write runs, waits or fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
     Open,
@@ -37,7 +38,7 @@ enum Phase {
     Closed,
 }
 
-/// Reason why a local write did not run.
+/// Reason why a local write, which changes only this replica's state and bypasses the Raft log, did not run.
 enum Blocked<F> {
     /// A snapshot is being installed. Holds the closure of the local write, so that the caller can retry the write
     /// later.
@@ -51,7 +52,7 @@ pub(crate) struct ApplyGuard<'a> {
 }
 
 /// Guard held during a snapshot installation. Dropping the guard without calling `done` means that the installation was
-/// aborted and the replica's state is unknown. All later local (unreplicated) writes fail.
+/// aborted and the replica's state is unknown. After such a drop, all local (unreplicated) writes fail.
 pub(crate) struct Replacing<'a> {
     lane: &'a StateWriteLock,
     done: bool,
@@ -62,8 +63,8 @@ impl StateWriteLock {
         Arc::new(StateWriteLock { group, engine, queue, phase: Mutex::new(Phase::Open), reopened: Notify::new() })
     }
 
-    /// Locks the state for applying entries, after any running local write has finished. Does not check whether the
-    /// replica has stopped, because a stopped replica applies no entries.
+    /// Locks the state so that the caller can apply log entries. Waits for any running local (unreplicated) write to
+    /// finish. Does not check whether the replica has stopped, because a stopped replica applies no entries.
     pub(crate) fn apply(&self) -> ApplyGuard<'_> {
         ApplyGuard { _phase: self.phase.lock() }
     }
@@ -76,7 +77,8 @@ impl StateWriteLock {
         Replacing { lane: self, done: false }
     }
 
-    /// Rejects local writes from now on. Waits for a running local write to finish.
+    /// From now on, rejects local writes (unreplicated writes to this replica's state). Waits for a running local write
+    /// to finish.
     pub(crate) fn close(&self) {
         *self.phase.lock() = Phase::Closed;
         self.reopened.notify_waiters();

@@ -5,8 +5,8 @@
 //! commits together applies the entries as one batch. If a queue item is sent, delivered and acknowledged within one
 //! batch, the follower never has to store the item.
 //!
-//! The delay is safe, because Raft allows a leader to send an older commit index than its own. The cost of the delay is
-//! that a follower has a few more entries to apply when it becomes leader.
+//! The delay is safe, because Raft allows a leader to tell followers a commit index that is lower than its real one.
+//! The cost of the delay is that a follower has a few more entries to apply when it becomes leader.
 
 use std::time::Duration;
 
@@ -18,17 +18,19 @@ use tokio::time::{Instant, timeout_at};
 use crate::stored_log::index_after;
 use crate::types::{LogId, Raft};
 
-/// Number of commits unknown to a follower at which the leader sends the commit index without further delay. The number
-/// is small, so that the follower has few entries to apply at once: it answers no append request while it applies them.
+/// The leader stops delaying the commit index once a follower has not been told of this many commits. The number is
+/// small, so that the follower has few entries to apply at once. While a follower applies entries, it answers no append
+/// request.
 const MAX_UNANNOUNCED_COMMITS: u64 = 8;
 
 type Request = AppendEntriesRequest<Raft>;
 
 /// Wraps the stream of append requests to one follower, so that the follower learns of each commit up to `delay` late.
 ///
-/// The first request is passed on unchanged, because it may be a probe for the point where the two logs diverge.
-/// openraft sends further requests only after the first one has succeeded, so they are never probes. If one of these
-/// further requests has no entries, the wrapper may drop it and send the next request instead.
+/// The first request is passed on unchanged, because it may be a probe for the point where the leader's and the
+/// follower's logs diverge. openraft sends further requests only after the first one has succeeded, so they are never
+/// probes. A further request without entries only announces a commit. The wrapper may drop such a request, and let the
+/// next request announce the commit.
 pub(crate) fn delayed<S>(requests: S, delay: Duration) -> BoxStream<'static, Request>
 where
     S: Stream<Item = Request> + Send + 'static,
@@ -41,9 +43,9 @@ struct Session {
     requests: BoxStream<'static, Request>,
     delay: Duration,
     is_first: bool,
-    /// Last commit announced to the follower.
+    /// Id of the newest log entry that was reported to the follower as committed.
     announced: Option<LogId>,
-    /// Time by which a newer commit index must be sent to the follower.
+    /// Deadline for telling the follower that the commit index has advanced beyond `announced`.
     due: Option<Instant>,
 }
 
@@ -67,9 +69,10 @@ impl Session {
         Some(Request { leader_commit: self.announced, ..request })
     }
 
-    /// True if the leader may omit the new commit index from `request` and send it with a later request. Two conditions
-    /// must hold. Fewer than `MAX_UNANNOUNCED_COMMITS` commits are unknown to the follower. And `request` carries an
-    /// uncommitted entry, whose commit will make openraft send the later request.
+    /// True if the leader may omit the new commit index from `request` and send it with a later request. Both of these
+    /// conditions must hold:
+    /// - The commit index that the follower knows lags by fewer than `MAX_UNANNOUNCED_COMMITS` entries.
+    /// - `request` carries an uncommitted entry. When that entry commits, openraft sends the later request.
     fn can_delay_sending_commit_index(&self, request: &Request) -> bool {
         let committed_end = index_after(request.leader_commit);
         let sent_end = index_after(request.entries.last().map(|entry| entry.log_id));
@@ -96,8 +99,8 @@ mod tests {
         LogId::new(LeaderId { term: 1, node_id: 1 }, index)
     }
 
-    /// Test fixture: the leader's stream of append requests to one follower. Its first request has already announced
-    /// that entry 1 is committed.
+    /// Test fixture: the leader's stream of append requests to one follower. The stream starts with one request already
+    /// sent, which told the follower that entry 1 is committed.
     struct Follower {
         queue: mpsc::Sender<Request>,
         requests: BoxStream<'static, Request>,

@@ -62,7 +62,7 @@ pub(crate) struct Replica {
     pub(crate) log: Arc<GroupLog>,
     pub(crate) lane: Arc<StateWriteLock>,
     pub(crate) leadership: watch::Receiver<Leadership>,
-    /// This replica's leader term, or `None` if it is not the leader or has lost contact with its quorum.
+    /// The term in which this replica leads, or `None` if it is not the leader or has lost contact with its quorum.
     pub(crate) leading: watch::Receiver<Option<LeaderTerm>>,
     /// Limits the number of pending proposals. Each proposal holds one permit while it waits for its reply.
     pub(crate) proposals: Arc<Semaphore>,
@@ -100,7 +100,8 @@ impl Group {
         self.0.check_raft_state(is_initialized).await
     }
 
-    /// Gives a new group its first members. Every member may call it with the same set.
+    /// Gives a new group its first members. It is safe for every member to call this method, if all pass the same
+    /// `members`.
     pub async fn initialize(&self, members: BTreeMap<ReplicaId, PeerAddress>) -> Result<(), InitializeGroupError> {
         if !members.contains_key(&self.0.id) {
             return Err(InitializeGroupError::Members(format!("replica {} is not among them", self.0.id.0)));
@@ -140,7 +141,8 @@ impl Group {
         tokio::select! {
             biased;
             () = appended.notified() => Ok(proposed),
-            // A proposal that gets its outcome before it is appended to the log was rejected by openraft.
+            // The outcome arrived before the proposal was appended to the log, which means that openraft rejected the
+            // proposal.
             refused = proposed.settled() => Err(refused.err().unwrap_or(ProposeError::Unknown)),
         }
     }
@@ -156,8 +158,8 @@ impl Group {
         if replica.node.is_damaged() {
             return Err(ReadBarrierError::Stopped);
         }
-        // If the leader cannot reach a quorum, openraft fails the read after one leader lease (`election_timeout_max`).
-        // Wait at most two leases for openraft's answer.
+        // If the leader cannot reach a quorum, openraft fails the read after the leader's lease time
+        // (`election_timeout_max`). Wait at most twice that time for openraft's answer.
         let limit = 2 * replica.node.options.election_timeout_max;
         let read = timeout(limit, replica.gate.run(replica.raft.ensure_linearizable(ReadPolicy::ReadIndex))).await;
         match read {
@@ -177,15 +179,16 @@ impl Group {
     /// batch. No entry is applied and no snapshot is installed between the reads of `build` and the write. Returns once
     /// the writes are readable.
     ///
-    /// The writes are not synced. If a crash loses these writes, the crash also loses all entries applied after them.
-    /// Snapshots that this replica sends include the writes.
+    /// The writes are not synced. If a crash loses these writes, it also loses the effects of all log entries that were
+    /// applied after them. Snapshots that this replica sends include the writes.
     ///
-    /// Every reader must get the same results from the new data as from the replaced data, or the replicas diverge.
-    /// `build` blocks apply, so `build` should read and write little and do no heavy computation. If a snapshot is
-    /// being installed, the call waits for the installation to finish.
+    /// The write may change only how data is stored, not what readers get from it; otherwise the replicas diverge. No
+    /// log entry is applied while `build` runs, so `build` should read and write little and do no heavy computation. If
+    /// a snapshot is being installed, the call waits for the installation to finish.
     ///
     /// # Panics
-    /// If a key is not in `Family::State` under this group and [`LOCAL_CLASS`](crate::LOCAL_CLASS).
+    /// Panics if `build` writes a key outside `Family::State`, or a key that does not begin with this group's id and
+    /// [`LOCAL_CLASS`](crate::LOCAL_CLASS).
     pub async fn write_local<R>(
         &self,
         build: impl FnOnce(&dyn EngineView, &mut WriteBatch) -> Result<R, EngineError>,
@@ -196,9 +199,9 @@ impl Group {
     /// Adds a learner and returns without waiting for the learner to catch up. [`GroupStatus::matched`] shows the
     /// learner's progress.
     ///
-    /// This method does not use openraft's option to wait for the learner. openraft treats a learner that lags by a few
-    /// thousand entries as caught up. If the whole log is shorter than that, even a learner that never answered counts
-    /// as caught up.
+    /// This method does not use openraft's option to wait for the learner, because that option is unreliable. openraft
+    /// treats a learner as caught up if it lags by at most a few thousand entries. If the whole log is shorter than
+    /// that, even a learner that never answered counts as caught up.
     pub async fn add_learner(&self, replica: ReplicaId, address: PeerAddress) -> Result<(), MembershipError> {
         let added = self.0.gate.run(self.0.raft.add_learner(replica.0, address, false)).await;
         added.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
@@ -221,14 +224,16 @@ impl Group {
         changed.map(|_| ()).map_err(|error| self.0.to_membership_error(error))
     }
 
-    /// True if the newest membership is not joint and this replica knows that it is committed.
+    /// True if the group's newest Raft membership is not a joint configuration, and this replica knows that the
+    /// membership is committed.
     pub fn is_membership_committed(&self) -> bool {
         let metrics = self.0.metrics();
         let newest = &metrics.membership_config;
         newest.membership().get_joint_config().len() == 1 && *newest.log_id() <= metrics.local_committed
     }
 
-    /// Returns the last commit index reported by a leader, or `None` if no leader was heard since startup.
+    /// Returns the last commit index that a leader has reported to this replica, or `None` if no leader has reported
+    /// one since startup.
     pub fn last_commit_index_from_leader(&self) -> Option<u64> {
         self.0.metrics().cluster_committed.map(|position| position.index)
     }
@@ -342,7 +347,8 @@ impl Replica {
         self.gate.run(self.raft.external_request(check)).await.is_ok() && holds.await.unwrap_or(false)
     }
 
-    /// Returns the leader term in which to propose, or an error if this replica cannot accept proposals.
+    /// Returns the term in which this replica leads, or an error if the replica cannot accept proposals. If `bound_to`
+    /// is set, any other term is an error too.
     fn tenure(
         &self,
         leading: &mut watch::Receiver<Option<LeaderTerm>>,

@@ -1,9 +1,10 @@
 //! The Raft log of one group. openraft writes and reads the log. An entry is applied only after it is written to the
 //! engine.
 //!
-//! The log positions in memory are authoritative. The log writer's queue brings the engine up to date later, in the
-//! same order. An appended entry goes through three stages: readable from the cache at once, then written to the
-//! engine, then synced. Methods that must not be called concurrently say so.
+//! Each change to the log takes effect in memory first, and the log positions in memory are authoritative. The log
+//! writer later writes the changes to the engine, in the same order. An appended entry goes through three stages:
+//! readable from the cache at once, then written to the engine, then synced. If a method must not be called
+//! concurrently, its comment says so.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,7 +30,7 @@ pub(crate) struct GroupLog {
     pub(crate) queue: LogQueue,
     /// Every entry before this index is written to the engine, but not necessarily synced.
     written_end: Arc<watch::Sender<u64>>,
-    /// Fully replicated index: all entries before it are committed and durable on every replica.
+    /// All log entries before this index are committed, and durable on every replica.
     held_by_all: AtomicU64,
     state: Mutex<LogState>,
 }
@@ -109,9 +110,9 @@ impl GroupLog {
     /// Saves the vote and returns once the vote's term and candidate are durable. Must not be called concurrently.
     ///
     /// openraft saves a vote a second time, marked as committed, once the candidate is elected. That second write is
-    /// not synced, which shortens each change of leader. Skipping the sync is safe, because the vote rejects the same
-    /// rival candidates with or without the mark. The mark is written before the new leader's entries, so a crash that
-    /// loses the mark also loses those entries.
+    /// not synced, which shortens each change of leader. Losing the mark is safe, because the replica rejects the same
+    /// rival candidates with or without it. The mark is written before the new leader's entries, so those entries
+    /// cannot survive a crash without the mark.
     pub(crate) async fn save_vote(&self, vote: Vote) -> Result<(), LogWriterStopped> {
         let mut batch = WriteBatch::new();
         let key = keys::vote(self.group);
@@ -182,8 +183,8 @@ impl GroupLog {
         batch
     }
 
-    /// Deletes the entries after `last`, and returns once the deletion is durable. Without that wait, a crash could
-    /// bring the deleted entries back alongside a later vote or later entries. Must not be called concurrently.
+    /// Deletes the entries after `last`, and waits until the deletion is durable. Without that wait, a crash could undo
+    /// the deletion but keep a vote or entries that were written after it. Must not be called concurrently.
     pub(crate) async fn truncate_after(&self, last: Option<LogId>) -> Result<(), LogWriterStopped> {
         let (from, to) = {
             let mut state = self.state.lock();
@@ -205,9 +206,9 @@ impl GroupLog {
         self.queue.write_durably(batch, Some((self.written_end.clone(), from))).await
     }
 
-    /// Deletes the entries up to `to`, inclusive, without waiting for the write. If a crash loses the deletion, the log
-    /// is merely longer. The state changes of these entries were written before the deletion, and a crash loses only
-    /// the newest writes. So a crash never loses both an entry and its state changes. Must not be called concurrently.
+    /// Deletes the entries up to `to`, inclusive, without waiting for the deletion to be written. If a crash loses the
+    /// deletion, the entries merely stay in the log. If the deletion survives a crash, so do the state changes of these
+    /// entries: they were written earlier, and a crash loses only the newest writes. Must not be called concurrently.
     pub(crate) async fn purge(&self, to: LogId) -> Result<(), LogWriterStopped> {
         let (from, old_end, end) = {
             let mut state = self.state.lock();
@@ -230,7 +231,7 @@ impl GroupLog {
         let value = keys::encode_log_id(&key, &to);
         batch.put(Family::Log, key, value);
         self.delete_entries(&mut batch, from, old_end.min(to.index + 1));
-        // A purge beyond the last entry also advances the end of the log.
+        // If `to` lies beyond the last entry, the purge also moves the end of the log forward to `to`.
         let log_end = (end > old_end).then(|| (self.written_end.clone(), end));
         self.queue.write(LogWrite { batch, log_end, acknowledge: None, is_vote: false }).await?;
         reached(Point::PurgeQueued);
@@ -259,8 +260,8 @@ impl GroupLog {
         }
     }
 
-    /// Makes apply stop waiting for log entries to be written to the engine. openraft's storage test suite needs this,
-    /// because the suite applies entries that it never appended.
+    /// Lets the state machine apply log entries without waiting until they are written to the engine. openraft's
+    /// storage test suite needs this, because the suite applies entries that it never appended.
     #[cfg(test)]
     pub(crate) fn treat_all_entries_as_written(&self) {
         self.written_end.send_replace(u64::MAX);
@@ -324,7 +325,8 @@ impl GroupLog {
     }
 
     /// Returns the index before which entries can be purged so that about `keep_bytes` of log remain. Returns `None` if
-    /// the entries measured so far do not exceed `keep_bytes`.
+    /// the log is not known to exceed `keep_bytes`. Entries that existed at startup count only after the background
+    /// verification of the log has read them.
     pub(crate) fn oldest_index_to_keep(&self, keep_bytes: u64) -> Option<u64> {
         self.state.lock().milestones.oldest_index_to_keep(keep_bytes)
     }
@@ -346,9 +348,9 @@ impl GroupLog {
         self.state.lock().milestones.bytes()
     }
 
-    /// Verifies about `max_bytes` more of the entries that existed at startup, checking for corruption and gaps.
-    /// Returns true if unverified entries remain. Blocks the thread while the engine reads. Must not be called
-    /// concurrently.
+    /// Continues to check the entries that existed at startup for corruption and gaps. One call reads about
+    /// `max_bytes`. Returns true if unchecked entries remain. Blocks the thread while the engine reads. Must not be
+    /// called concurrently.
     pub(crate) fn scrub(&self, max_bytes: usize) -> Result<bool, EngineError> {
         let Some(range) = self.state.lock().scrubbing.as_ref().map(ScrubProgress::rest) else { return Ok(false) };
         let sizes = self.read_stored_entry_sizes(range.clone(), max_bytes);
@@ -386,7 +388,8 @@ impl GroupLog {
         Ok(sizes)
     }
 
-    /// Reads one apply batch, starting at `from`. Fails if that entry was already purged.
+    /// Reads the next batch of log entries to apply, starting at index `from`. Fails if the entry at `from` was already
+    /// purged.
     pub(crate) fn read_next_apply_batch(&self, from: u64, to: u64) -> Result<Vec<Entry>, EngineError> {
         let batch_to = to.min(from.saturating_add(MAX_APPLY_ENTRIES as u64));
         let entries = self.read(from, batch_to, MAX_APPLY_BYTES)?;

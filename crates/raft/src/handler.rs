@@ -19,17 +19,18 @@ use crate::types::{Raft, Snapshot, SnapshotMeta, Vote};
 use crate::wire::{self, WireError, kind};
 use crate::{PeerCall, PeerError, PeerHandler};
 
-/// Interval at which a delayed append checks whether the store's write pressure has dropped.
+/// Interval at which an append that is held back by the store's write pressure checks whether the pressure has dropped.
 const PRESSURE_POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Interval at which the handler checks whether it may accept a snapshot's first part, which it delays while the node
-/// is busy with other transfers.
+/// Interval at which the handler checks whether it may start receiving a snapshot. The handler holds back a snapshot's
+/// first part while the node is busy with other snapshot transfers.
 const SNAPSHOT_TURN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Maximum time for which this node delays the first part of a snapshot while another transfer is running. The delay is
-/// limited, because the sender could serve another node meanwhile.
+/// Maximum time for which this node delays the first part of an incoming snapshot while it receives another snapshot.
+/// The delay is limited, because the waiting sender could use the time to send a snapshot to another node.
 const MAX_SNAPSHOT_TURN_WAIT: Duration = Duration::from_secs(1);
-/// Time that the handler waits for openraft to answer a heartbeat. openraft's answer can be late, because openraft also
-/// waits for later log entries to be synced. After this time, the handler itself checks whether the log is synced far
-/// enough to answer. Most heartbeats are answered sooner, and a leader expects the answer within 300 ms.
+/// Time that the handler waits for openraft to answer a heartbeat. openraft can be slow to answer, because it first
+/// waits until the whole log is synced. After this time, the handler answers by itself as soon as the log is synced up
+/// to the heartbeat's `prev_log_id`. The value is longer than most heartbeats take, and well below the 300 ms after
+/// which the leader stops waiting.
 const HEARTBEAT_SYNC_WAIT: Duration = Duration::from_millis(20);
 
 pub(crate) struct Handler(pub(crate) Arc<Shared>);
@@ -85,8 +86,9 @@ impl Replica {
         let held_by_all = request.held_by_all;
         let request = wire::append_from_wire(request)?;
         let response = if request.entries.is_empty() {
-            // Heartbeats bypass the limits on concurrent appends and on store overload in the other branch. With those
-            // limits, heartbeats would fail in a busy group, and the group's leader would step down.
+            // A heartbeat skips the checks of the `else` branch: the limit on concurrent appends, and the wait while
+            // the store is overloaded. Otherwise heartbeats would fail in a busy group, and the group's leader would
+            // step down.
             self.answer_empty_append(request).await?
         } else {
             let _permit = self.appends.try_acquire().map_err(|_| PeerError::Busy)?;
@@ -105,8 +107,8 @@ impl Replica {
     /// Answers an append without entries: a heartbeat or a commit index update. Answers as soon as the request's vote
     /// and the log up to the request's `prev_log_id` are durable.
     ///
-    /// openraft alone would not answer until all later entries are synced as well. On a slow disk, that wait would make
-    /// the leader's heartbeats time out, and the leader would step down.
+    /// Without this function, openraft would answer only once the entries after `prev_log_id` are synced as well. On a
+    /// slow disk, that wait would make the leader's heartbeats time out, and the leader would step down.
     async fn answer_empty_append(
         &self,
         request: AppendEntriesRequest<Raft>,
@@ -130,8 +132,8 @@ impl Replica {
         // Ask openraft's core task whether this replica's vote equals the heartbeat's vote. The core task handles
         // requests in order, so it has processed the heartbeat before it runs this check.
         let follows = self.check_raft_state(move |state| *state.vote_ref() == vote).await;
-        // Compare the vote as well as the log id. Entries that were synced under a later leader may differ from the
-        // entries of the leader that sent the heartbeat.
+        // Compare the vote as well as the log id. If the vote differs, a newer leader may have replaced the entries of
+        // the leader that sent the heartbeat.
         let holds = |durable: &FlushPoint<Raft>| durable.vote == vote && durable.last_log_id >= named.last_log_id;
         let mut durable = self.raft.watch_log_progress();
         if !follows || durable.wait_until(|durable| durable.as_ref().is_some_and(holds)).await.is_err() {
@@ -192,8 +194,8 @@ impl Replica {
             self.wait_for_free_snapshot_slot(transfer, idle_limit).await;
         }
         self.wait_while_store_is_overloaded(idle_limit).await?;
-        // Check for a shutdown only now, after the waits above. A replica that is shut down cannot finish a transfer,
-        // and the unfinished transfer would block other snapshots for `idle_limit`.
+        // Check for a shutdown only now, because one may have begun during the waits above. A replica that is shut down
+        // cannot finish a snapshot transfer, and the unfinished transfer would block other snapshots for `idle_limit`.
         if self.gate.is_closed() {
             return Err(stopped("it was shut down"));
         }
@@ -231,8 +233,8 @@ impl Replica {
         }
     }
 
-    /// Returns this replica's vote if it is higher than `vote`, the vote of the snapshot's sender. openraft would
-    /// reject a snapshot from that sender.
+    /// Returns this replica's Raft vote if it is higher than `vote`, the vote of the snapshot's sender. In that case,
+    /// openraft would reject the snapshot.
     fn higher_vote(&self, vote: &Vote) -> Option<Vote> {
         let known = self.raft.server_metrics().borrow_watched().vote;
         (known > *vote).then_some(known)

@@ -1,4 +1,4 @@
-//! Key layout and value encoding of a group's log and of this crate's own state.
+//! Defines the keys and value encodings under which this crate stores a group's Raft log and Raft state.
 //!
 //! Log family; each key begins with the group id, big-endian:
 //! - `'e' index:u64`: an entry
@@ -29,7 +29,8 @@ use crate::{LOCAL_CLASS, wire};
 const ENTRY: u8 = b'e';
 const ENTRY_KEY_BYTES: usize = 11;
 
-/// Upper bound for the key class, the byte after the group id in a state key. No key uses this value.
+/// Exclusive upper bound for the class byte, which follows the group id in a state key and gives the kind of data. No
+/// key has this class.
 const NO_CLASS: u8 = 0xff;
 
 const KIND_BLANK: u8 = 0;
@@ -48,7 +49,7 @@ pub(crate) fn entry(group: GroupId, index: u64) -> Vec<u8> {
     key
 }
 
-/// Entries from `from` (inclusive) to `to` (exclusive).
+/// Returns the key range of the log entries from index `from` (inclusive) to `to` (exclusive).
 pub(crate) fn entries(group: GroupId, from: u64, to: u64) -> KeyRange {
     KeyRange { from: entry(group, from), to: entry(group, to) }
 }
@@ -83,9 +84,9 @@ pub(crate) fn membership(group: GroupId) -> Vec<u8> {
     state_key(group, b'm')
 }
 
-/// Returns the range of a group's keys in the state column family. The range ends at the group id followed by the
-/// unused byte 0xff. The next group's first key would be an unsafe end, because an engine may treat the end as
-/// inclusive when it replaces a range.
+/// Returns the range of a group's keys in the state column family. The range ends at the group id followed by 0xff, a
+/// byte that no key has there. It must not end at the next group's first key: an engine may treat the end as inclusive
+/// when it replaces a range, and would then delete that key.
 pub fn state(group: GroupId) -> KeyRange {
     let [high, low] = group.0.to_be_bytes();
     KeyRange { from: vec![high, low], to: vec![high, low, NO_CLASS] }

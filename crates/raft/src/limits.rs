@@ -3,8 +3,8 @@
 /// Maximum bytes of entries in one append. gRPC receivers reject more than 4 MiB by default, and one frame must not
 /// block the stream for long. An append carries at least one entry, however large.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Maximum number of bytes, and of requests, in one batch of the log writer. The limits bound the amount of data per
-/// sync, and the time for which one write blocks.
+/// Maximum size of one batch of the log writer, in bytes (this constant) and in requests (the next one). The limits
+/// bound the amount of data per sync, and the time that writing one batch takes.
 pub const MAX_WRITE_BATCH_BYTES: usize = 1 << 20;
 pub const MAX_WRITE_BATCH_REQUESTS: usize = 1_024;
 /// Maximum number of entries in one apply batch. Limits its memory and the latency of its first entry.
@@ -16,14 +16,14 @@ pub const MAX_SNAPSHOT_PART_BYTES: usize = 256 << 10;
 pub const MAX_SCRUB_BYTES: usize = 256 << 10;
 /// Maximum number of log entries that a purge deletes individually. More are deleted with one range delete.
 pub const MAX_POINT_DELETES: u64 = 4_096;
-/// Capacity of the log writer's queue. A group waits while the queue is full.
+/// Capacity of the log writer's queue. While the queue is full, a Raft group that wants to write to its log waits.
 pub const MAX_QUEUED_LOG_WRITES: usize = 4_096;
 /// Maximum number of written batches waiting for a sync. At this limit the log writer waits.
 pub const MAX_UNSYNCED_BATCHES: usize = 1_024;
 /// Maximum payload bytes in one apply batch, unless a single entry is larger.
 pub const MAX_APPLY_BYTES: usize = 4 << 20;
-/// Maximum number of snapshots that a node sends at once. Each transfer keeps the engine from deleting old data, and
-/// competes with log replication.
+/// Maximum number of snapshots that a node sends at once. Each transfer holds an engine snapshot, which keeps old data
+/// on disk. It also competes with log replication.
 pub const MAX_SNAPSHOT_SENDS: usize = 2;
 /// Maximum number of snapshots that a node receives at once. With a limit of one, the node would sit idle between the
 /// end of one transfer and the start of the next.

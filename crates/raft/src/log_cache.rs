@@ -2,9 +2,9 @@
 //!
 //! Entries that are not yet written to the engine are never evicted, because they exist nowhere else. All groups of a
 //! node share one memory budget for their caches. While the node uses at most half of the budget, no group evicts
-//! entries. Above half, a group evicts its oldest entries if it holds more than its share: half the budget divided by
-//! the number of groups. So a busy group can use the memory that idle groups leave free, and idle groups never crowd a
-//! busy group out for good.
+//! entries. When the node uses more, each group evicts its oldest entries that exceed its share. A group's share is
+//! half the budget divided by the number of groups. So a busy group can use the memory that idle groups leave free, and
+//! idle groups cannot permanently take a busy group's share.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -41,7 +41,7 @@ impl LogScrub {
         self.done
     }
 
-    /// Waits until the next step is due. Cancel-safe.
+    /// Waits until it is time to verify the next part of the log. Cancel-safe.
     pub(crate) async fn due(&self) {
         sleep_until(self.next_step).await;
     }
@@ -66,7 +66,8 @@ impl LogScrub {
     }
 }
 
-/// Progress of one log's scrub. The log may be truncated or purged during the scrub.
+/// Progress of the scrub (the check for corruption) of one Raft log. The log may be truncated or purged during the
+/// scrub.
 #[derive(Debug)]
 pub(crate) struct ScrubProgress {
     rest: Range<u64>,
@@ -78,7 +79,7 @@ impl ScrubProgress {
         ScrubProgress { rest: entries, milestones: Milestones::default() }
     }
 
-    /// Returns the indexes that remain to be read.
+    /// Returns the indexes of the log entries that the scrub has not read yet.
     pub(crate) fn rest(&self) -> Range<u64> {
         self.rest.clone()
     }
@@ -87,9 +88,9 @@ impl ScrubProgress {
         self.rest.is_empty()
     }
 
-    /// Records the sizes of consecutive entries that were read starting at index `from`. If the sizes total less than
-    /// `max_bytes`, the read stopped because the next entry was absent. Returns the absent entry's index if the log
-    /// should contain that entry.
+    /// Records the sizes of consecutive log entries that one read returned, starting at index `from`. `max_bytes` is
+    /// the size limit of that read. If the read stopped below that limit, the next entry was absent. Returns the absent
+    /// entry's index if the log should contain that entry.
     pub(crate) fn add(&mut self, from: u64, sizes: &[u64], max_bytes: usize) -> Option<u64> {
         for (index, bytes) in (from..).zip(sizes) {
             if self.rest.contains(&index) {

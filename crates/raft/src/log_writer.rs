@@ -47,7 +47,7 @@ pub struct LogWriter {
 pub struct LogSyncer {
     engine: Arc<dyn Engine>,
     written: mpsc::Receiver<Vec<Acknowledge>>,
-    /// Acknowledgements waiting for the next sync.
+    /// Acknowledgements of writes that are not yet synced. They are sent after the next sync.
     gathered: Vec<Acknowledge>,
     failed: Option<EngineError>,
 }
@@ -60,16 +60,16 @@ pub(crate) struct LogQueue {
 
 enum Request {
     Write(LogWrite),
-    /// Reports the error of a store write that did not go through this queue. After that error, the store must not be
-    /// trusted any more.
+    /// Tells the log writer that a write to the store failed elsewhere, outside this queue. After that error, the store
+    /// must not be trusted any more.
     Failed(EngineError),
 }
 
 /// One request to the log writer: an atomic batch of one group's writes.
 pub(crate) struct LogWrite {
     pub(crate) batch: WriteBatch,
-    /// A channel and the index after the group's last entry. The log writer sends the index on the channel once the
-    /// batch is written.
+    /// A channel on which the log writer reports the new end of the group's log, and the value to report: the index
+    /// after the last entry. The log writer sends the value once the batch is written.
     pub(crate) log_end: Option<(Arc<watch::Sender<u64>>, u64)>,
     /// Acknowledgement to send after the sync. If `None`, this write does not trigger a sync.
     pub(crate) acknowledge: Option<Acknowledge>,
@@ -173,8 +173,8 @@ impl LogSyncer {
         true
     }
 
-    /// Syncs all writes so far, blocking the thread. This second half of `step` is a separate method, so that a
-    /// simulation can add disk latency before the sync.
+    /// Syncs all writes so far, blocking the thread. `step` does this as its second half. The method is separate so
+    /// that a simulation can add disk latency before the sync.
     pub fn sync(&mut self) -> Step {
         if let Some(error) = &self.failed {
             return Step::Fatal(error.clone());

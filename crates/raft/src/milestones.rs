@@ -2,11 +2,11 @@
 
 use std::collections::VecDeque;
 
-/// Bytes of log between two milestones (recorded offsets).
+/// Number of log bytes between two milestones. A milestone records the byte offset of one log index.
 const MILESTONE_BYTES: u64 = 1 << 20;
 
-/// Running byte count of consecutive log entries. At regular intervals it records a milestone: a log index and the
-/// number of bytes before that index.
+/// Counts the bytes of consecutive log entries. After every `MILESTONE_BYTES` bytes it records a milestone: a log index
+/// and the number of bytes before that index.
 #[derive(Debug, Default)]
 pub(crate) struct Milestones {
     bytes: u64,
@@ -14,8 +14,8 @@ pub(crate) struct Milestones {
 }
 
 impl Milestones {
-    /// Adds the next log entry's size to the byte count. Records the entry's byte offset if the last recorded offset is
-    /// at least `MILESTONE_BYTES` back.
+    /// Adds the size of the next log entry to the running total of bytes. Also records the entry's byte offset in the
+    /// log, if that offset is at least `MILESTONE_BYTES` past the last recorded one.
     pub(crate) fn push(&mut self, index: u64, bytes: u64) {
         if self.positions.back().is_none_or(|(_, before)| self.bytes - before >= MILESTONE_BYTES) {
             self.positions.push_back((index, self.bytes));
@@ -24,20 +24,22 @@ impl Milestones {
     }
 
     /// Removes the entries at and after index `from` from the byte count. The result is approximate, because the count
-    /// can only be reset to a recorded offset (milestone).
+    /// is recorded only at certain indexes (milestones), and can go back only to one of those.
     pub(crate) fn truncate(&mut self, from: u64) {
         while let Some((_, before)) = self.positions.pop_back_if(|(index, _)| *index >= from) {
             self.bytes = before;
         }
     }
 
-    /// Removes the entries before index `to` from the byte count. The removal is approximate: the count then starts at
-    /// the first recorded offset (milestone) at or after `to`.
+    /// Removes the log entries before index `to` from the byte count. The result is approximate, because byte offsets
+    /// are recorded only for some entries (the milestones). The count then starts at the first milestone at or after
+    /// `to`.
     pub(crate) fn remove_entries_before(&mut self, to: u64) {
         while self.positions.pop_front_if(|(index, _)| *index < to).is_some() {}
     }
 
-    /// Puts `older`, the byte count and offsets of earlier log entries, in front of the entries counted in `self`.
+    /// Merges `older` into `self`. `older` must cover the log entries directly before those of `self`. The offsets in
+    /// `self` grow by the byte count of `older`.
     pub(crate) fn prepend(&mut self, mut older: Milestones) {
         for (_, before) in &mut self.positions {
             *before += older.bytes;
@@ -47,7 +49,7 @@ impl Milestones {
         self.positions = older.positions;
     }
 
-    /// Returns the size of the log in bytes, counted from the oldest recorded offset.
+    /// Returns the size of the log in bytes. Entries before the oldest recorded byte offset are not counted.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes - self.positions.front().map_or(self.bytes, |(_, before)| *before)
     }

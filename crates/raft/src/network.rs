@@ -1,7 +1,7 @@
 //! Implements openraft's network traits on top of [`PeerTransport`](crate::PeerTransport).
 //!
-//! Every call has its own deadline, because openraft does not cancel hung calls. A leader has at most one append with
-//! entries in flight to each follower. Entries that are proposed in the meantime go into the next append. Commit index
+//! Every call has its own deadline, because openraft does not cancel hung calls. For each follower, the leader has at
+//! most one non-empty append in flight. Entries that are proposed in the meantime go into the next append. Commit index
 //! updates are delayed and batched ([`commit_notice`]).
 
 use std::fmt;
@@ -39,7 +39,7 @@ use crate::wire::{self, WireError, kind};
 use crate::{Lane, PeerAddress, PeerCall, PeerError};
 
 /// First and longest pause before a leader calls an unreachable replica again; the pause doubles after each attempt.
-/// The first pause is short, because a new learner refuses calls only until its host has opened the replica.
+/// The first pause is short because a new learner is unreachable only briefly, until its host has opened the replica.
 const FIRST_RETRY_PAUSE: Duration = Duration::from_millis(5);
 const MAX_RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -64,7 +64,7 @@ pub(crate) struct Peer {
     has_answered: bool,
 }
 
-/// Says whether a client for one peer sends appends with log entries, or only heartbeats.
+/// Selects whether a network client sends log entries to its peer, or only heartbeats.
 #[derive(Clone, Copy)]
 enum Appends {
     Entries,
@@ -238,8 +238,8 @@ impl RaftNetworkV2<Raft> for Peer {
             match self.send_append(shortcut, &option).await? {
                 AppendEntriesResponse::Success => return Ok(AppendEntriesResponse::PartialSuccess(last)),
                 higher @ AppendEntriesResponse::HigherVote(_) => return Ok(higher),
-                // The follower lacks earlier entries. Send openraft's original request, which continues its search for
-                // the end of the follower's log.
+                // The follower lacks the entries before the last one, so the shortcut failed. Send openraft's original
+                // request instead, with which openraft searches for the end of the follower's log.
                 AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
             }
         }
@@ -317,7 +317,7 @@ impl Peer {
         option: &RPCOption,
     ) -> Result<AppendEntriesResponse<Raft>, RPCError<Raft>> {
         let (lane, deadline) = match self.appends {
-            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels it.
+            // A heartbeat's deadline is one heartbeat interval, after which openraft cancels the request.
             Appends::Heartbeats => (Lane::Control, option.hard_ttl()),
             Appends::Entries => (Lane::Data, self.node.options.append_timeout),
         };

@@ -192,8 +192,9 @@ impl RaftNode {
         let mut batch = WriteBatch::new();
         batch.delete_range(Family::Log, keys::log(group));
         batch.delete_range(Family::State, keys::state(group));
-        // The log writer's queue puts the deletion after any write that the closed replica has left in the queue. The
-        // task keeps the group reserved even if the caller stops waiting, so no new replica opens before the deletion.
+        // Send the deletion through the log writer's queue, so that it runs after any write that the closed replica has
+        // left there. Spawn a task that holds the group's reservation even if the caller stops waiting. The reservation
+        // keeps a new replica of the group from opening before the deletion is done.
         let erased = tokio::spawn(async move {
             let written = reservation.shared.queue.write_durably(batch, None).await;
             drop(reservation);

@@ -25,11 +25,12 @@ pub struct RaftOptions {
     /// to have ended.
     pub election_timeout_min: Duration,
     pub election_timeout_max: Duration,
-    /// Maximum delay before a leader tells its followers about a commit. Default 100 ms. Most queue items are sent and
-    /// consumed within that time. A follower then applies an item's send and its acknowledgement in one batch, and
-    /// never needs to store the item.
+    /// Maximum delay before a leader tells its followers about a new commit index. Default 100 ms. Most queue items are
+    /// sent and consumed within that time. A follower then applies an item's send and its acknowledgement in one batch,
+    /// and never needs to write the item to its state.
     pub commit_delay: Duration,
-    /// Maximum number of entries in one append; [`crate::limits::MAX_APPEND_BYTES`] limits its size. Default 256.
+    /// Maximum number of entries in one append request. Default 256. [`crate::limits::MAX_APPEND_BYTES`] limits the
+    /// request's size in bytes.
     pub max_payload_entries: u64,
     /// Maximum number of requests queued for one group's openraft core. Further proposals are rejected as overloaded.
     /// Default 4,096.
@@ -39,12 +40,12 @@ pub struct RaftOptions {
     /// Number of bytes by which a group's log must grow to trigger the next log compaction. `compact_after_entries` is
     /// the same threshold in entries. Default 512 KiB or 50,000 entries.
     ///
-    /// Each log compaction purges the entries that all replicas have. The default is small so that entries are purged
-    /// while they are still in RocksDB's memtable. RocksDB then never flushes those entries to SST files.
+    /// Each log compaction purges the entries that all replicas have. The default threshold is small so that entries
+    /// are purged while they are still in RocksDB's memtable. RocksDB then never flushes those entries to SST files.
     pub compact_after_bytes: u64,
     pub compact_after_entries: u64,
-    /// Limits on the applied log entries that a purge keeps for a lagging replica, so that the replica needs no
-    /// snapshot to catch up. Default 64 MiB or 10,000 entries, whichever is less.
+    /// Maximum bytes and number of applied log entries that a purge keeps for a lagging replica. With these entries,
+    /// the replica can catch up without a snapshot. Default 64 MiB or 10,000 entries, whichever is less.
     pub keep_log_bytes: u64,
     pub keep_log_entries: u64,
     /// A learner at most this many entries behind counts as caught up. Default 500.

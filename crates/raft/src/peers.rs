@@ -15,7 +15,7 @@ use conclave_types::{GroupId, NodeUuid, ReplicaId};
 pub struct PeerAddress {
     /// `None` while the node's uuid is unknown, during cluster creation.
     pub node: Option<NodeUuid>,
-    /// `host:port` of its internal listener.
+    /// `host:port` at which the node accepts connections from other nodes.
     pub address: String,
 }
 
@@ -47,7 +47,7 @@ pub enum PeerError {
     Unreachable(String),
     #[error("peer did not answer in {0:?}")]
     Timeout(Duration),
-    /// The peer does not host this replica, or is another node or cluster than expected.
+    /// The peer does not host this replica, or its node id or cluster id is not the expected one.
     #[error("peer refused: {0}")]
     Refused(String),
     /// The peer's queue for this group is full.
@@ -67,8 +67,8 @@ pub trait PeerTransport: Send + Sync + 'static {
     /// Returns a future that completes on firm evidence that the process of `node` has ended. Only evidence found after
     /// this call counts. Silence and a single lost connection are no such evidence.
     ///
-    /// Followers use evidence that the leader's process has ended to elect a new leader early. False evidence can cause
-    /// a needless election, but does not affect correctness. By default, the future never completes.
+    /// A follower calls this for its leader's node, and starts an election early if the future completes. If the
+    /// process has not really ended, the election is needless but still safe. By default, the future never completes.
     fn wait_until_gone(&self, _node: PeerAddress) -> GoneFuture {
         Box::pin(std::future::pending())
     }

@@ -2,10 +2,10 @@
 //! the engine, and the receiver verifies them.
 //!
 //! A snapshot's data is read only when a peer needs it. The state is on disk anyway, so a log compaction copies nothing
-//! and only records the applied log id. The applied log id and the membership are stored as ordinary pairs of the
-//! state, so they always match the rest of a snapshot. The receiver checks each part as it arrives and writes it to a
-//! staging area, holding only one part in memory. Once the whole snapshot is verified, the engine atomically replaces
-//! the old state with the snapshot.
+//! and only records the applied log id. The applied log id and the membership are stored as ordinary key-value pairs of
+//! the state, so they always match the rest of a snapshot. A snapshot is sent in parts. The receiver checks each part
+//! as it arrives and writes it to a staging area, holding only one part in memory. Once the whole snapshot is verified,
+//! the engine atomically replaces the old state with the snapshot.
 
 pub(crate) mod incoming;
 pub(crate) mod outgoing;
@@ -40,8 +40,8 @@ pub(crate) fn read_snapshot_meta(view: &dyn EngineView, group: GroupId) -> Resul
 }
 
 impl SnapshotState {
-    /// Returns a staging area that holds this snapshot's data, and copies the data there if necessary. Installing the
-    /// staging area atomically replaces the state of `group`.
+    /// Returns this snapshot's data in a staging area, from which the engine can atomically replace the state of
+    /// `group`. Copies the data into a new staging area unless it is already in one.
     pub(crate) fn staged(
         self,
         engine: &Arc<dyn Engine>,
@@ -54,9 +54,9 @@ impl SnapshotState {
         };
         let mut staging = engine.clone().stage(Family::State, keys::state(group))?;
         let (applied, membership) = (keys::applied(group), keys::membership(group));
-        // Take the applied log id and the membership from `meta`, because `view` may be older than the first stored
-        // membership. Write these two keys first: a staging area needs its keys in ascending order, and these two sort
-        // before all others.
+        // Take the applied log id and the membership from `meta`, because `view` may have been taken before any
+        // membership was stored. Write these two keys first: `staging` needs its keys in ascending order, and these two
+        // sort before all others.
         if let Some(last) = &meta.last_log_id {
             staging.put(&applied, &keys::encode_log_id(&applied, last))?;
         }

@@ -25,14 +25,14 @@ pub type Reply = Box<dyn Any + Send>;
 pub enum StateMachineError {
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// The entry cannot be understood: written by a newer version, or damaged.
+    /// The log entry cannot be decoded, because a newer version of Conclave wrote it or because it is damaged.
     #[error("entry {index} cannot be applied: {reason}")]
     Entry { index: u64, reason: String },
 }
 
-/// Key class (the byte after the group id) of the state keys that a replica may rewrite without replication. The state
-/// machine writes these keys when it applies entries. A replica may later replace the values with equivalent data, for
-/// example by merging a document's updates.
+/// Key class (the byte after the group id) of the keys whose values may differ between replicas. The state machine
+/// writes these keys when it applies entries. Each replica may later replace the values with equivalent data on its
+/// own, for example by merging a document's updates.
 pub const LOCAL_CLASS: u8 = 0x06;
 
 /// Applies committed entries of one group. All its keys are in `Family::State` and begin with the group id, big-endian,

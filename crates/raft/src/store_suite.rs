@@ -40,7 +40,7 @@ struct Builder {
     log_cache_bytes: usize,
 }
 
-/// Runs the log writer and syncer of one store until dropped.
+/// Runs the background tasks that write and sync one store's Raft log. Dropping this value stops the tasks.
 struct Stepping(Vec<JoinHandle<()>>);
 
 impl Drop for Stepping {

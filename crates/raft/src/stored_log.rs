@@ -52,8 +52,8 @@ impl StoredLog {
         }
     }
 
-    /// Checks the log's bounds against the purge, commit and applied indexes. Returns a description of the lost data if
-    /// a crash cannot explain a mismatch.
+    /// Checks the first and last index of the log against the purge, commit and applied indexes. If they disagree in a
+    /// way that a crash cannot cause, returns a description of the lost data.
     fn missing(&self, oldest: Option<u64>, applied: Option<LogId>) -> Option<String> {
         let (start, end) = (index_after(self.purged), index_after(self.last));
         if let Some(oldest) = oldest
@@ -61,13 +61,14 @@ impl StoredLog {
         {
             return Some(format!("the log begins at {oldest}, and was purged up to {start}"));
         }
-        // A replica writes the state changes of an entry before it purges that entry. A crash loses only the newest
-        // writes, so a crash cannot leave the applied index behind the start of the log.
+        // A replica writes the state changes of a log entry before it purges that entry. A crash loses only the newest
+        // writes, so even after a crash every purged entry must have been applied.
         if index_after(applied) < start {
             return Some(format!("the state ends at {}, and the log before {start} is purged", index_after(applied)));
         }
         // The commit index is written together with or after the committed entries. So a crash cannot leave the commit
-        // index past the end of the log. The exception is an installed snapshot, which replaces committed entries.
+        // index past the end of the log. The log may still end earlier if an installed snapshot stands in for the
+        // committed entries.
         let committed_end = index_after(self.committed);
         if committed_end > end.max(index_after(applied)) {
             return Some(format!("the log ends at {end}, and was committed up to {committed_end}"));
@@ -132,8 +133,8 @@ mod tests {
             (stored(None, Some(9), None), Some(1), Some(9)),
             (stored(Some(4), Some(9), None), Some(6), Some(9)),
             (stored(Some(4), Some(9), None), Some(3), Some(9)),
-            // The applied index is missing or behind the purged index. A crash cannot cause that, because only applied
-            // entries are purged.
+            // The applied index is missing, or lower than the purged index. Only applied entries are purged, so a crash
+            // cannot cause this state.
             (stored(Some(4), Some(9), None), Some(5), Some(3)),
             (stored(Some(4), Some(4), None), None, None),
             // The commit index is past the end of the log, so committed entries were lost.

@@ -47,8 +47,8 @@ pub struct Answer<T>(pub(crate) oneshot::Sender<T>);
 
 impl<T: OptionalSend + 'static> Responder<Raft, T> for Answer<T> {
     fn on_complete(self, outcome: T) {
-        // Sending fails if the proposer has stopped waiting. A proposer that stopped waiting has already been told that
-        // the outcome is unknown.
+        // Sending fails only if the proposer has stopped waiting. The failure can be ignored, because that proposer has
+        // already been told that the outcome is unknown.
         let _ = self.0.send(outcome);
     }
 }
@@ -72,7 +72,7 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Creates a payload and a `Notify` that fires once this replica has appended it.
+    /// Creates a payload, and a `Notify` that fires once this replica has appended the payload to its log.
     pub(crate) fn awaited(bytes: Bytes) -> (Payload, Arc<Notify>) {
         let appended = Arc::new(Notify::new());
         (Payload { bytes, appended: Some(appended.clone()) }, appended)

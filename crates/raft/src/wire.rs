@@ -243,8 +243,8 @@ pub(crate) fn transfer_response_to_wire(response: &TransferLeaderResponse<Raft>)
     proto::RaftTransferResponse { outcome: Some(outcome) }
 }
 
-/// Decodes the response to a leadership transfer. An error in the response carries only the peer's actual vote or log
-/// id, so the expected value is taken from `request`.
+/// Decodes the response to a leadership transfer. openraft's errors hold both the expected and the actual vote or log
+/// id. The response carries only the actual one, so the expected one is taken from `request`.
 pub(crate) fn transfer_response_from_wire(
     request: &TransferLeaderRequest<Raft>,
     response: proto::RaftTransferResponse,

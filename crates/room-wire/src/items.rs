@@ -1,4 +1,5 @@
-//! Reads the options of an item, and converts stored items for the public API.
+//! Validates the delivery options of a queue item that a client sends, and converts stored items into public API
+//! messages.
 
 use bytes::Bytes;
 use conclave_proto::items::check;
@@ -12,7 +13,8 @@ use conclave_types::limits::{MAX_GROUP_BYTES, MAX_ITEM_TIME_MS, MAX_MESSAGE_ID_B
 use prost::Message;
 
 /// Validates the delivery options of an item, and returns `None` if the item has none. `index` identifies the item in
-/// errors. `now` reads the room's clock, and is only called to check that a delivery time is not too far in the future.
+/// errors. `now` returns the current time. It is called only if the item has a delivery time, to check that this time
+/// is not too far in the future.
 pub fn item_options(
     item: &v1::NewItem,
     index: usize,

@@ -2,9 +2,10 @@
 //! `proto/conclave/internal/v1/log.proto`.
 //!
 //! Frequent operations have a hand-written codec for speed, because the codec runs for every write on the leader and on
-//! every follower. [`encode_batch`] copies each item, update or message once, and [`decode_batch`] copies none of them.
-//! Names that several commands of a session share are written once per entry. Omitting the repeated names makes an
-//! entry of small queue sends a third smaller. The tests compare the codec with the generated types of `log.proto`.
+//! every follower. [`encode_batch`] copies the bytes of each queue item, document update or message once, and
+//! [`decode_batch`] copies none of them. If several commands of a session use the same name, the entry holds that name
+//! only once. This makes an entry of small queue sends a third smaller. The tests compare the codec with the generated
+//! types of `log.proto`.
 //!
 //! [Rare operations](rare) are encoded with the generated types.
 
@@ -21,8 +22,8 @@ mod rare;
 /// Schema number of log entries at the first feature level. Earlier schemas were never released.
 const FIRST_SCHEMA: u32 = 7;
 
-/// Returns the schema number of log entries at a feature level. A new operation, a new field or a change in the meaning
-/// of an entry requires a new level.
+/// Returns the schema number that log entries have at the feature level `level`. Adding an operation or a field, or
+/// changing the meaning of an entry, requires a new feature level.
 const fn schema_of(level: FeatureLevel) -> u32 {
     FIRST_SCHEMA + level.0 - FeatureLevel::FIRST.0
 }
@@ -38,7 +39,7 @@ fn feature_level_of_schema(schema: u32) -> Option<FeatureLevel> {
 pub enum DecodeBatchError {
     #[error("log entry has schema {found}, this version knows {FIRST_SCHEMA} to {known}")]
     UnknownSchema { found: u32, known: u32 },
-    /// The entry has an unknown field, operation or origin.
+    /// The log entry has a protobuf field that its schema does not define, for example an unknown kind of operation.
     #[error("log entry has field {field} in {message}, which its schema does not have")]
     UnknownField { message: &'static str, field: u32 },
     #[error("log entry lacks {field} of {message}")]
@@ -53,8 +54,8 @@ type Decoded<T> = Result<T, DecodeBatchError>;
 
 /// Encodes a time stamp and commands as the payload of one log entry.
 pub fn encode_batch(stamp: impl Into<Stamp>, commands: &[Command]) -> Bytes {
-    /// Bytes reserved for the schema number, the time stamp, and the names (such as the queue name) in the first
-    /// command.
+    /// Buffer capacity reserved in addition to the estimated size of the commands. It covers the schema number, the
+    /// time stamp, and the names in the first command, such as a queue name.
     const FIRST_BYTES: usize = 256;
     let expected = commands.iter().map(encode::estimate_encoded_command_bytes).sum::<usize>();
     let mut out = Vec::with_capacity(FIRST_BYTES + expected);

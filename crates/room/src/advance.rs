@@ -1,10 +1,10 @@
-//! Runs the work of timers whose deadlines the shard's clock has reached.
+//! Fires a shard's timers once the shard's clock has reached their deadlines.
 //!
 //! The state changes only when a command is applied, never just because time passes. An index lists all timers by
 //! deadline. The leader watches the earliest timer, and proposes an `Advance` command when that timer is due. Two
-//! limits keep an `Advance` quick to apply. The command itself limits the number of records changed (not the number of
-//! timers). A constant limits the total size of the queue items read or written. If the outcome reports that expired
-//! timers remain, the leader proposes another `Advance`.
+//! limits keep an `Advance` quick to apply. One is carried in the command and caps the number of records changed,
+//! however many timers that covers. The other is a constant and caps the total size of the queue items read or written.
+//! If the command's outcome reports that due timers remain, the leader proposes another `Advance`.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -23,12 +23,12 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, request};
 
-/// Maximum total size of the queue items that one command reads or writes. The limit keeps the write batch small, which
-/// must hold all changes of a log entry.
+/// Maximum total size of the queue items that one command reads or writes. One write batch must hold all changes of a
+/// log entry, and this limit keeps that batch small.
 pub(crate) const MAX_TOUCHED_BYTES: usize = 4 << 20;
 
-/// Number of records and item bytes that one command may still process. The command may exceed the byte limit by the
-/// size of its last item.
+/// Remaining number of records, and of bytes of queue items, that one command may process. The last item that the
+/// command processes may take it over the byte limit.
 pub(crate) struct Budget {
     records: usize,
     bytes: usize,
@@ -59,8 +59,8 @@ impl Budget {
 /// request ids and records of acknowledged items, and remove the data of deleted rooms.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advance {
-    /// Maximum number of records that the command may change. Even with a limit of 0, the command handles one expired
-    /// timer.
+    /// Maximum number of records that the command may change. As an exception, the command always handles one expired
+    /// timer, even if the limit is 0.
     pub limit: u32,
 }
 
@@ -87,14 +87,14 @@ impl Apply for Advance {
     }
 }
 
-/// The revision that one `Advance` command has allocated in each room. All changes that the command makes to a room's
-/// queues share this revision.
+/// The revision that the running `Advance` command, which fires the due timers, has allocated in each room. All changes
+/// that the command makes to one room's queues share that revision.
 #[derive(Default)]
 struct Revisions(BTreeMap<RoomUid, Revision>);
 
 impl Revisions {
-    /// Returns the revision that this `Advance` uses for changes to the room. Does not allocate the revision: after
-    /// making a change, call [`Self::allocate_room_revision_if_needed`].
+    /// Returns the revision that this `Advance` command gives to its changes in the room. Does not increase the room's
+    /// revision: after making a change, call [`Self::allocate_room_revision_if_needed`] for that.
     fn of(&self, state: &mut State<'_>, room: RoomUid) -> Result<Revision, TableError> {
         match self.0.get(&room) {
             Some(revision) => Ok(*revision),

@@ -1,10 +1,10 @@
 //! Applies log entries to the state of a shard.
 //!
 //! Applying an entry first advances the shard's clock to the leader's time stamp, and sets the feature level. The clock
-//! never moves backwards. The entry's commands then run in order, each as a transaction of one operation over the
-//! shard's `State`. If a command is refused, its transaction is rolled back, and the reason for the refusal becomes the
-//! command's outcome. Even a refused command updates the records that detect retries: the session's sequence number, or
-//! the result stored for the request id.
+//! never moves backwards. The entry's commands then run in order. Each command runs its one operation as a transaction
+//! on the shard's `State`. If a command is refused, its transaction is rolled back, and the reason for the refusal
+//! becomes the command's outcome. Even a refused command updates the records that detect retries: the session's
+//! sequence number, or the result stored for the request id.
 //!
 //! This module writes nothing to storage. The caller commits the writes of a [`Batch`] atomically with the applied log
 //! index, so a crash keeps either all of these writes or none.
@@ -41,8 +41,8 @@ impl<'a> Batch<'a> {
         self.run(stamp.into(), commands, true)
     }
 
-    /// Like [`Self::apply`], for a log entry whose outcomes no client is waiting for. If a command in the entry leases
-    /// queue items, its outcome may omit those items.
+    /// Like [`Self::apply`], for a log entry whose outcomes no client is waiting for, as on a follower. The outcome of
+    /// a command that leases queue items may then omit the leased items.
     pub fn follow(&mut self, stamp: impl Into<Stamp>, commands: Vec<Command>) -> Result<Applied, TableError> {
         self.run(stamp.into(), commands, false)
     }
@@ -56,14 +56,14 @@ impl<'a> Batch<'a> {
         Ok(Applied { outcomes, effects, endings, clock: self.state.clock() })
     }
 
-    /// Returns the batch's writes and its cache of decoded records. The caller must commit the writes atomically. After
-    /// that commit, the next batch may reuse the cache.
+    /// Returns the batch's writes and its cache of decoded records. The caller must write all of them to storage
+    /// atomically. Once the writes are stored, the next batch may reuse the cache.
     pub fn finish(self) -> (Writes, Warm) {
         self.state.finish()
     }
 }
 
-/// Applies a single entry in a batch of its own.
+/// Applies a single log entry, without batching it with other entries. Returns the result and the writes to store.
 pub fn apply(
     group: GroupId,
     stamp: impl Into<Stamp>,
@@ -75,8 +75,9 @@ pub fn apply(
     Ok((applied, batch.finish().0))
 }
 
-/// Returns the deadline of the earliest timer on the shard's clock, or `None` if no timer is pending. The leader must
-/// propose an `Advance` command at that time. An `Advance` that is applied before the deadline does nothing.
+/// Returns the deadline of the shard's earliest timer, measured on the shard's clock, or `None` if no timer is pending.
+/// At that time the leader must propose an `Advance` command, which runs the timers that are due. An `Advance` that is
+/// applied before the deadline does nothing.
 pub fn next_due(group: GroupId, reads: &impl TableReads) -> Result<Option<Timestamp>, TableError> {
     let keys = Keys::new(group);
     let from = keys.first_timer_key_at(ShardHeader::load(reads, &keys)?.due_from);
@@ -106,9 +107,9 @@ fn apply_commands(
             }
             sends.end(state)?;
         } else if matches!(command.operation, Operation::MergedSends(_)) {
-            // Split the combined queue sends (`MergedSends`) into separate commands, and apply them one by one. The faster
-            // way of applying sends together is not possible here: the session has no stored record yet, or a send may
-            // be refused.
+            // `MergedSends` combines several queue sends. They cannot be applied in one step here, because their
+            // session has no stored record yet, or because one of them may be refused. So split them into separate
+            // commands, and apply those one by one.
             apply_commands(state, command.split_into_single_sends(), outcomes)?;
         } else {
             outcomes.push(run(state, command)?);

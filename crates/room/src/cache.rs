@@ -10,12 +10,13 @@ use crate::TableError;
 
 pub(crate) struct Cache<K, V> {
     slots: BTreeMap<K, Slot<V>>,
-    /// Previous values of the records set since the savepoint.
+    /// Undo log for rolling back to the savepoint. Holds the previous value of each record that was set since the
+    /// savepoint.
     journal: Vec<(K, Option<Slot<V>>)>,
     /// True while a savepoint is open, so that changes can be rolled back.
     is_journaled: bool,
-    /// Keys that were set or found missing since this list was last emptied, possibly with duplicates. The cleanup at
-    /// the end of a batch visits only these keys, instead of the whole, much larger cache.
+    /// Keys that were set or found missing since this list was last emptied, possibly with duplicates. At the end of a
+    /// batch, the cleanup that evicts missing records visits only these keys, instead of the much larger cache.
     touched: Vec<K>,
 }
 
@@ -42,7 +43,7 @@ pub(crate) trait Undo {
 
     fn rollback(&mut self);
 
-    /// Drops all cached records. Must only be called after [`Cache::clean`].
+    /// Drops all cached records. Must only be called after [`Cache::clean`] has written out the changed records.
     fn clear(&mut self);
 
     fn len(&self) -> usize;
@@ -119,7 +120,8 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         self.set_slot(key, Slot { value, is_dirty: true });
     }
 
-    /// Updates the cached copy of a record without marking it dirty, because the caller writes the record separately.
+    /// Updates the cached copy of a record. The copy is not marked dirty, because the caller writes the record to
+    /// storage itself.
     pub fn follow(&mut self, key: K, value: Option<V>) {
         self.set_slot(key, Slot { value, is_dirty: false });
     }
@@ -148,8 +150,8 @@ impl<K: Ord + Clone, V: Clone> Cache<K, V> {
         }
     }
 
-    /// Evicts the cache entries of missing or deleted records. Call only when no record is dirty and no savepoint is
-    /// open.
+    /// Evicts the cache entries of missing or deleted records. Call only when the cache has no unwritten changes and no
+    /// savepoint is open.
     pub fn evict_missing_records(&mut self) {
         for key in self.touched.drain(..) {
             if self.slots.get(&key).is_some_and(|slot| slot.value.is_none()) {

@@ -112,8 +112,8 @@ impl Writer {
         if length < 0x80 {
             self.bytes[at] = length as u8;
         } else {
-            // The length does not fit into the one byte that was reserved for it, so rewrite the content with a longer
-            // prefix. This is rare, because nearly all content is short.
+            // The length does not fit into the one byte that was reserved for it, so write the content again behind a
+            // multi-byte length. This is rare, because nearly all content is short.
             let content = self.bytes.split_off(at + 1);
             self.bytes.truncate(at);
             self.bytes(&content);
@@ -326,7 +326,7 @@ mod tests {
         }
     }
 
-    /// Only the stored outcome of a commit is long enough to need a length prefix of several bytes.
+    /// A prefix of several bytes is rare in practice: only the stored outcome of a commit is long enough to need one.
     #[test]
     fn length_prefix_grows_to_several_bytes_for_long_content() {
         for length in [0, 127, 128, 16_383, 16_384] {

@@ -45,8 +45,9 @@ impl Command {
         };
         let follows = frame.sequence.0.checked_add(self.operation.mergeable_send_count() as u64) == Some(next_frame.sequence.0)
             // `acknowledged` is the sequence number up to which the client has received replies. The merged command
-            // keeps only the last frame's `acknowledged`. That number must be below the first frame's sequence number,
-            // or the merged command would acknowledge one of its own replies.
+            // keeps only the last frame's `acknowledged`. That number must be below the first frame's sequence number.
+            // Otherwise the merged command would claim that the client has already received the reply to one of the
+            // merged frames.
             && (frame.acknowledged..frame.sequence).contains(&next_frame.acknowledged)
             && next_frame.session == frame.session
             && next_frame.room == frame.room
@@ -113,12 +114,12 @@ impl From<Timestamp> for Stamp {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Origin {
     /// Proposed by the host itself, for example to run timers or to hand items to consumers. These commands are not
-    /// deduplicated, so the host never simply resends one.
+    /// deduplicated, so the host never resends one: it could take effect twice.
     Host,
     /// A unary call without a request id. A retry of the call cannot be detected and may take effect twice.
     Call { participant: ParticipantName },
-    /// A unary call with a request id. The first outcome is stored for retries for 10 minutes, keyed by (project,
-    /// participant, id).
+    /// A unary call with a request id. The outcome of the first attempt is stored for 10 minutes, so that a retry gets
+    /// the same outcome. The key is (project, participant, id).
     Request { project: ProjectId, participant: ParticipantName, request_id: Bytes },
     /// A frame from a session's stream, applied exactly once and in sequence order. The outcome is stored until the
     /// client acknowledges the reply.
@@ -132,7 +133,7 @@ pub struct SessionFrame {
     pub attachment: AttachmentNumber,
     pub owner: ParticipantName,
     pub sequence: Sequence,
-    /// Sequence number up to which the client has received the replies to its durable frames.
+    /// Sequence number up to which the client has received the replies to its writes (durable frames).
     pub acknowledged: Sequence,
 }
 
@@ -149,8 +150,9 @@ impl Operation {
         }
     }
 
-    /// True if this operation and `next` are queue sends that can be merged. Each send must have a single item and no
-    /// options. The room, queue, `create` flag and sender must be equal.
+    /// True if this operation and `next` are queue sends that can be merged. Only sends of a single item without
+    /// options are merged, and this operation may already be a merge of such sends. Both must have the same room,
+    /// queue, `create` flag and sender.
     fn can_merge_send(&self, next: &Operation) -> bool {
         let (
             Operation::SendItems(SendItems { room, queue, create, sender, .. })
@@ -175,19 +177,19 @@ pub enum Receiver {
     Session { session: SessionId, sequence: Sequence },
     /// A unary call with a request id.
     Request { participant: ParticipantName, request_id: Bytes },
-    /// A receive call with a consumer name. All streams that the participant opens with that name count as the same
-    /// consumer.
+    /// A receive call or stream that is identified only by its consumer name. All streams that the participant opens
+    /// with that name count as the same consumer.
     Consumer { participant: ParticipantName },
 }
 
 impl Receiver {
-    /// True if a lease taken by this receive call belongs to the participant `by` and to the named `consumer`. The host
-    /// sends the leased item again on the next stream that this consumer opens.
+    /// True if the leases that this receive call took belong to the participant `by` under the name `consumer`. The
+    /// host delivers the items of such leases again on the next stream that this consumer opens.
     pub(crate) fn belongs_to(&self, by: &ParticipantName, consumer: &str) -> bool {
         match self {
             Receiver::Consumer { participant } => participant == by,
-            // When a receive call gives no consumer name, its lease stores the participant's name as the consumer name.
-            // That lease does not belong to a named consumer, so return false for it.
+            // If a receive call gives no consumer name, its lease stores the participant's name in place of one. Return
+            // false for such a lease, because it does not belong to a named consumer.
             Receiver::Request { participant, .. } => participant == by && consumer != by.as_str(),
             Receiver::Unnamed | Receiver::Session { .. } => false,
         }
@@ -221,8 +223,8 @@ pub enum NotBefore {
 /// Lifecycle event of a consumer's delivery stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConsumerStreamEvent {
-    /// A client started a stream under the consumer's name. If an earlier client with that name has disconnected, its
-    /// unacknowledged deliveries now count as failed.
+    /// A client started a stream under the consumer's name. If an earlier client used the same name and has
+    /// disconnected, the deliveries that the earlier client left unacknowledged now count as failed.
     Started,
     /// The same client resumed its stream on another connection.
     Resumed,

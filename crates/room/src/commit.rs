@@ -27,7 +27,7 @@ pub struct Commit {
     /// Hash of the client's request, or empty if the request has no request id. A retry must have the same hash.
     pub digest: Bytes,
     pub conditions: Vec<CommitCondition>,
-    /// Operations on `room` for which [`Commit::allows`] is true.
+    /// The operations to apply to `room`. Each must be of a kind for which [`Commit::allows`] is true.
     pub writes: Vec<Operation>,
 }
 

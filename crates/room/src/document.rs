@@ -7,12 +7,12 @@
 //!
 //! The state machine never parses an update. Instead, the leader proposes each update together with the update's Yjs
 //! clocks. The state machine appends the update only if these clocks begin where the document's clocks end. Invariant:
-//! for each Yjs client, a document contains all clocks from 0 up to the stored clock without gaps. The document also
-//! contains all content that those clocks depend on.
+//! the room stores one clock per Yjs client, and the document contains that client's content from clock 0 up to the
+//! stored clock, without gaps. The document also contains everything that this content depends on.
 //!
-//! Replicas must agree only on a document's metadata record, its path and one clock per Yjs client. The updates
-//! themselves are stored under keys whose contents may differ between replicas ([`crate::local`]). Each replica merges
-//! its stored updates on its own schedule.
+//! Only three things of a document must be identical on all replicas: its metadata record, its path, and its clock for
+//! each Yjs client. The updates themselves are stored under keys whose contents may differ between replicas
+//! ([`crate::local`]). Each replica merges its stored updates on its own schedule.
 
 pub(crate) mod changes;
 pub(crate) mod create;
@@ -71,7 +71,7 @@ impl Record for DocumentMetadata {
     }
 }
 
-/// A document's number is stored as the value of the key that holds the document's path.
+/// Encodes a document's number for the lookup table that maps each document path to a number.
 impl Record for DocumentNumber {
     const NAME: &'static str = "document directory";
 

@@ -37,7 +37,8 @@ pub struct Entry {
     /// Revision of the last write.
     pub revision: Revision,
     pub create_revision: Revision,
-    /// Number of writes since the entry was created, from 1.
+    /// Number of writes to the entry since its creation. The write that creates the entry counts, so a new entry has
+    /// version 1.
     pub version: u64,
     pub writer: ParticipantName,
     pub update_time: Timestamp,

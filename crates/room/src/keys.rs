@@ -14,8 +14,8 @@
 //! group:u16 0x08 slot:u16 esc(project) esc(room)             summary of the former documents
 //! ```
 //!
-//! The table lists each tag of room data and each kind of replica-local document data, with the key fields that follow
-//! that byte:
+//! The next table lists the values of the `tag` byte (room data) and of the `kind` byte (replica-local document data).
+//! Each value is shown with the key fields that follow that byte:
 //!
 //! ```text
 //! 00  room header                              30  queue header        queue:u32
@@ -50,14 +50,15 @@
 //! kind 3  version archive chunk  upto:u64 index:u32
 //! ```
 //!
-//! The keys with prefix 0x06 hold the same documents on every replica. The stored bytes differ, because each replica
-//! compacts documents on its own schedule. To stay deterministic, applying a log entry only appends updates under that
-//! prefix, and never reads or deletes there. [`crate::local`] does the reading, compacting and deleting.
+//! The keys with prefix 0x06 hold the same document content on every replica, but not the same bytes, because each
+//! replica compacts documents on its own schedule. Applying a log entry must be deterministic, so it only appends
+//! updates under that prefix, and never reads or deletes there. [`crate::local`] does the reading, compacting and
+//! deleting.
 //!
 //! Fixed-size fields are big-endian, so byte order equals numeric order. The Raft group comes first, so a snapshot or
-//! the removal of a replica covers one key range. The slot comes next, so a shard split moves contiguous ranges. Text
-//! comes last and is escaped (`00` becomes `00 FF`, the terminator is `00 00`), so the key of one name is never a
-//! prefix of another name's key.
+//! the removal of a replica covers one key range. The room's hash slot comes next, so a shard split moves contiguous
+//! ranges. Text comes last and is escaped: `00` becomes `00 FF`, and `00 00` ends the text. The key of one name is
+//! therefore never a prefix of another name's key.
 //!
 //! All timers of a shard are in one index sorted by deadline (the due index), so the leader only watches its first key.
 //! Item keys contain a queue's number instead of its name, which keeps the keys short and of fixed size.
@@ -94,9 +95,9 @@ const CLASS_LOCAL: u8 = 0x06;
 const CLASS_FORMER: u8 = 0x07;
 const CLASS_DEPARTURE: u8 = 0x08;
 
-/// Record type of a key within a room. The numbers are stored on disk, so the number of a removed record type stays
-/// listed and is never reused. Reserved for future features: 02 change index, 22 and 24 documents, 42 messages, 60
-/// participants.
+/// The byte in a room's storage key that gives the type of the record. The values are stored on disk, so the value of a
+/// removed record type stays listed and is never reused. These values are reserved for future features: 02 for a change
+/// index, 22 and 24 for documents, 42 for messages, and 60 for participants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Tag {
@@ -176,7 +177,7 @@ impl Keys {
         key
     }
 
-    /// Returns the key prefix under which the room directory lists a project's rooms in one hash slot.
+    /// Returns the key prefix of the records that list a project's rooms in one hash slot.
     pub fn project_rooms_prefix(&self, slot: Slot, project: &ProjectId) -> Vec<u8> {
         let mut key = self.slot_rooms_prefix(slot);
         escape(project.as_bytes(), &mut key);
@@ -241,7 +242,7 @@ impl Keys {
         key
     }
 
-    /// Returns the range of all keys of a room that have the given tag.
+    /// Returns the range of a room's storage keys for one kind of record, which `tag` identifies.
     fn room_key_range_with_tag(&self, room: RoomUid, tag: Tag) -> Range<Vec<u8>> {
         let from = self.room(room, tag, 0);
         let mut to = from.clone();

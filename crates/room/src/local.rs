@@ -1,5 +1,6 @@
-//! Manages the document data that each replica stores in its own way. The data consists of the individual updates, and
-//! of one merged update (the base) that document compaction builds from them.
+//! Manages the document data that is not replicated byte for byte, and so may differ between replicas. This data
+//! consists of the individual Yjs updates, and of one merged update (the base) that document compaction builds from
+//! them.
 //!
 //! ```text
 //!            kept_from        base_revision       the document's revision
@@ -7,16 +8,18 @@
 //!   only in base │ in base, and kept │ kept, not in base  │
 //! ```
 //!
-//! Applying a log entry only appends updates. Replicas compact at different times, possibly with different versions of
-//! the Yjs library. The stored bytes may differ between replicas, but the document's content is the same.
+//! Applying a log entry only appends updates, and never compacts a document. Replicas compact at different times,
+//! possibly with different versions of the Yjs library. The stored bytes may therefore differ between replicas, but the
+//! document's content is the same.
 //!
-//! The host calls the functions of this module between log entries, in order with the replica's other writes. Each
-//! function reads the current state and returns the writes to make. Those writes are not replicated, and applying a log
-//! entry never reads them.
+//! The host calls the functions of this module between applying two log entries, never concurrently with the replica's
+//! other writes. Each function reads the current state and returns the writes to make. Those writes are not replicated,
+//! and applying a log entry never reads the data that they write.
 //!
-//! Invariant: the base (the one merged update) plus the updates after `base_revision` form the whole document. Updates
-//! merged into a base stay stored until the next document compaction, so that a slightly lagging reader can still read
-//! them. Data that a document version needs stays stored as long as the version exists ([`past`]).
+//! Invariant: the whole document consists of the base (the single merged update that the last compaction produced) plus
+//! the updates after `base_revision`. The individual updates that were merged into the base stay stored until the next
+//! document compaction, so that a slightly lagging reader can still read them. Data that a saved document version needs
+//! stays stored as long as the version exists ([`past`]).
 
 pub(crate) mod past;
 mod swap;
@@ -42,7 +45,8 @@ pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 pub struct DocumentCompactionState {
     /// The compacted document (the base) contains all updates up to this revision.
     pub base_revision: Revision,
-    /// Every update after this revision is still stored individually.
+    /// All updates after this revision are still stored individually. Earlier updates may exist only as part of the
+    /// compacted document.
     pub kept_from: Revision,
     /// Size of the compacted document in bytes.
     pub base_bytes: u64,

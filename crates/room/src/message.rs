@@ -5,8 +5,8 @@
 //! ```
 //!
 //! A timer deletes the messages that exceed the room's retention limits. Each log has at most one timer. The timer
-//! fires shortly after the log becomes too large, or when the oldest message expires. Invariant: every message with a
-//! revision above `trimmed_to` is stored.
+//! fires shortly after the log becomes too large, or when the oldest message expires. The log records in `trimmed_to`
+//! how far it has been deleted. Invariant: every message with a higher revision is stored.
 
 pub(crate) mod post;
 pub(crate) mod trim;
@@ -35,7 +35,7 @@ pub(crate) struct MessageLogSummary {
     /// The revision of the newest message; 0 before the first.
     pub last: Revision,
     pub retention: MessageRetention,
-    /// Deadline of the timer that trims the log.
+    /// Deadline of the timer that removes old messages from the room's message log.
     pub due: Option<Timestamp>,
 }
 
@@ -65,8 +65,8 @@ impl MessageLogSummary {
         }
     }
 
-    /// Sets the timer that trims the log, if the log needs trimming now or later. A timer that is already set for an
-    /// earlier time is left unchanged, because each trim schedules the next trim.
+    /// Sets the timer that trims the room's message log, if the log needs trimming now or later. A timer that is
+    /// already set for an earlier time is left unchanged, because each trim schedules the next trim.
     fn watch(&mut self, state: &mut State<'_>, room: RoomUid) {
         if let Some(next_trim_time) = self.next_trim_time(state.clock(), SPACING_MS)
             && self.due.is_none_or(|due| next_trim_time < due)

@@ -23,7 +23,8 @@ macro_rules! operations {
         })*
 
         impl Operation {
-            /// Returns an upper bound for the size of the operation's large fields.
+            /// Returns an upper bound for the total size of the operation's payload, such as item bodies or document
+            /// updates.
             pub fn payload_bytes(&self) -> usize {
                 match self {
                     $(Operation::$name(operation) => operation.payload_bytes(),)*
@@ -53,12 +54,12 @@ macro_rules! operations {
     };
 }
 
-/// Type number of [`PushUpdate`]. Before a host validates a pushed update, the host uses this number to check whether
-/// the push is a retry with a stored outcome.
+/// Type number of the operation [`PushUpdate`]. A stored outcome includes the type number of its operation. A host
+/// needs this number to recognise a retried push before it has validated the update.
 pub(crate) const PUSH_KIND: u8 = 7;
 
 // Name, module and type number of each operation. Type numbers are stored on disk, so never change or reuse one.
-// Operations that hosts propose on their own have no type number.
+// Operations that hosts propose on their own initiative, such as `LeaseItems`, have no type number.
 operations! {
     CreateRoom in room::create = Some(1),
     UpdateRoom in room::update = Some(2),
@@ -106,8 +107,9 @@ impl Operation {
         }
     }
 
-    /// True if the operation's outcome is stored to answer retries. False for a lease command, for example: the queue
-    /// recognises a retried receive call by the call's id in the stored leases.
+    /// True if the operation's outcome is stored, so that a retry can get the same answer. False for a command that
+    /// leases items, for example. That command needs no stored outcome, because each lease records the id of its
+    /// receive call, by which the queue recognises a retry.
     pub fn is_durable(&self) -> bool {
         self.kind().is_some()
     }

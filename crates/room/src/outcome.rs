@@ -1,8 +1,8 @@
 //! Defines the outcomes and effects that applying a command returns.
 //!
-//! An outcome that is stored for retries holds only codes, ids and revisions, and never item bodies. Effects are hints
-//! for the leader. Losing an effect is harmless, because a new leader rebuilds its
-//! in-memory state from storage.
+//! An outcome is a command's result. If it is stored for retries, it holds only codes, ids and revisions, and never
+//! item bodies. An effect is a notification for the leader, such as "this queue has ready items". Losing an effect is
+//! harmless, because a new leader rebuilds its in-memory state from storage.
 
 use bytes::Bytes;
 use conclave_types::{
@@ -31,17 +31,18 @@ pub enum Outcome {
     Attached {
         attachment: AttachmentNumber,
     },
-    /// The session is unknown, and the client can start a new session without losing data.
+    /// The room has no record of the session. The client is not waiting for any reply, so it can start a new session
+    /// without losing data.
     SessionUnknown,
     Sent {
-        /// Number of the first new item. If all items are duplicates, this field holds the number of the first item's
-        /// original, or 0 if that number is unknown.
+        /// Number of the first new item. If all sent items are duplicates, this is the number of the earlier item that
+        /// the first one duplicates, or 0 if that number is unknown.
         first_item: u64,
         revision: Revision,
         /// Indices of the items that were skipped because their message id was already used.
         duplicates: Vec<u32>,
     },
-    /// `deliveries` is empty when nothing was ready.
+    /// A consumer received queue items. `deliveries` is empty if no item was ready.
     Leased {
         deliveries: Vec<DeliveredItem>,
         revision: Revision,
@@ -82,8 +83,8 @@ pub enum Outcome {
         created: bool,
         revision: Revision,
     },
-    /// The document contains the update at `revision`. If the update was a duplicate, an earlier revision may already
-    /// have contained it.
+    /// As of `revision`, the document contains the update. If the update was a duplicate, the document may have
+    /// contained it since an earlier revision.
     Pushed {
         revision: Revision,
     },
@@ -104,8 +105,8 @@ pub enum Outcome {
     Posted {
         revision: Revision,
     },
-    /// `previous` is the replaced entry, if the writer asked for that entry. The outcome stored for retries omits
-    /// `previous`.
+    /// A state entry was written. `previous` is the entry that it replaced, if the client asked for that. The copy of
+    /// this outcome that is stored for retries omits `previous`.
     EntryPut {
         revision: Revision,
         previous: Option<Box<Entry>>,
@@ -130,15 +131,16 @@ pub enum Outcome {
         revision: Revision,
         existed: bool,
     },
-    /// A room key, or an invite for the key, was issued to the caller. The outcome holds every field needed to derive
-    /// the key or invite string. A retry therefore gets the same string, even if its request differs.
+    /// A room key, or an invite for the key, was issued to the caller. The secret text of the key or invite is derived
+    /// from the fields of this outcome, not from the request. A retry therefore gets the same text, even if its request
+    /// differs.
     RoomKeyIssued {
         revision: Revision,
         number: RoomKeyNumber,
         is_invite: bool,
         format: RoomKeyFormat,
     },
-    /// `existed` is false if the key was absent. For an absent key, `revision` is the room's current revision.
+    /// `existed` is false if the key to revoke did not exist. In that case, `revision` is the room's current revision.
     RoomKeyRevoked {
         revision: Revision,
         existed: bool,
@@ -149,7 +151,8 @@ pub enum Outcome {
         part: CommitPart,
         refusal: Refusal,
     },
-    /// `more` is true if the command reached its work limit before all due work was done.
+    /// Outcome of running the timers that are due. `more` is true if the command reached its work limit before it had
+    /// handled all of them.
     Advanced {
         more: bool,
     },
@@ -240,8 +243,8 @@ pub enum Refusal {
     EntryDiffers {
         revision: Revision,
     },
-    /// An entry under the key prefix of the write's condition changed at `revision`. `revision` is 0 if an entry under
-    /// the prefix has expired but is still stored.
+    /// The write required that nothing under a key prefix had changed, but an entry under the prefix changed at
+    /// `revision`. `revision` is 0 if the change is the expiry of an entry that is still stored.
     PrefixChanged {
         revision: Revision,
     },
@@ -264,7 +267,8 @@ pub enum Refusal {
     },
     NotAnInteger,
     IntegerOverflow,
-    /// The secret does not have the required version. `version` is the secret's version, or 0 if it is absent.
+    /// The secret's current version is not the one that the request requires. `version` is the current version, or 0 if
+    /// the secret does not exist.
     SecretDiffers {
         version: Revision,
     },
@@ -313,12 +317,13 @@ pub enum Effect {
 pub struct Change {
     pub room: RoomUid,
     pub revision: Revision,
-    /// Last revision of the commit that made the change, if that commit took several revisions; otherwise 0.
+    /// Last revision of the commit (transaction) that made the change. 0 unless the change belongs to a commit that
+    /// spans several revisions.
     pub commit_revision: Revision,
     pub time: Timestamp,
     /// The participant that made the change, or `None` if no participant did.
     pub participant: Option<ParticipantName>,
-    /// The session that made the change. This session is not notified.
+    /// The session that made the change. Other subscribers get an event for the change, but this session does not.
     pub session: Option<SessionId>,
     pub kind: ChangeKind,
 }
@@ -350,8 +355,8 @@ pub enum ChangeKind {
         key: EntryKey,
         change: EntryChange,
     },
-    /// The numbers of ready and leased items after a log entry was applied. Each log entry emits this change at most
-    /// once per queue. The change carries the revision at which the queue last changed.
+    /// A queue's counts of ready and leased items after a log entry was applied. Each log entry emits this change at
+    /// most once per queue, with the revision at which the queue last changed.
     QueueChanged {
         queue: QueueName,
         ready: u64,
@@ -365,15 +370,17 @@ pub enum ChangeKind {
 /// Result of applying one log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
-    /// Outcomes in command order. A command may have [several](crate::Command::outcomes).
+    /// The outcomes of the entry's commands, in order. One command may have [several
+    /// outcomes](crate::Command::outcomes).
     pub outcomes: Vec<Outcome>,
     pub effects: Vec<Effect>,
     pub endings: Endings,
-    /// The shard's clock after the entry.
+    /// The shard's clock after the log entry was applied.
     pub clock: Timestamp,
 }
 
-/// Counts of expired leases, expired items and new dead letters in one log entry.
+/// Counts of the leases that expired, the items that expired and the items that were dead-lettered while one log entry
+/// was applied.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Endings {
     /// Number of leases that expired.

@@ -1,4 +1,4 @@
-//! Buffers the writes of a batch on top of the stored state.
+//! Buffers the writes of a batch of log entries in memory, on top of the stored state.
 //!
 //! Reads see the buffered writes. After a savepoint, the overlay records the previous value of each key that is
 //! written. A rollback restores the previous values in reverse order, so a refused command leaves no changes. Writes
@@ -19,7 +19,8 @@ type Written = Option<Bytes>;
 pub(crate) struct Overlay<'a> {
     reads: &'a dyn TableReads,
     written: BTreeMap<Vec<u8>, Written>,
-    /// Each key written since the savepoint, with the key's previous buffered write, if any.
+    /// Undo log for rolling back to the savepoint. Holds each key written since the savepoint, with the key's previous
+    /// buffered write, if any.
     journal: Vec<(Vec<u8>, Option<Written>)>,
     /// True while a savepoint is open, so that writes can be rolled back.
     is_journaled: bool,

@@ -12,19 +12,19 @@
 //! ```
 //!
 //! An item's body is written once, when the item is sent. The item's state and attempt count are in small separate
-//! records, so a delivery never rewrites a body. Items without options (priority, delay, expiry time, group) share
-//! records, called [packs](pack), until a delivery of the item fails. Every other item has its own record and keys.
-//! Invariant: an existing item is in exactly one state: ready, in flight, delayed, or waiting in its group. All items
-//! of a group except the first are waiting in the group.
+//! records, so a delivery never rewrites a body. Items that have no priority, delay, expiry time or group are stored
+//! together in shared records, called [packs](pack). An item leaves its pack when one of its deliveries fails. Every
+//! other item has its own record and keys. Invariant: an existing item is in exactly one state: ready, in flight,
+//! delayed, or waiting for an earlier item of its group. Only the first item of a group is not in that waiting state.
 //!
-//! Participants can read a queue's item counts, so every change to the counts creates a revision of the room. Examples
-//! are a send, a delivery, a valid ack and an expired lease. A retried receive, a lease extension and an empty receive
-//! create no revision.
+//! Participants can read a queue's item counts, so every change to the counts increases the room's revision. For
+//! example, a send, a delivery, a valid ack and the expiry of a lease each change the counts. A retried receive, a
+//! lease extension and a receive that gets no items leave the revision unchanged.
 //!
-//! A queue has at most one timer of each kind ([`QueueTimer`]), not one timer per item. Each timer is set for the
-//! earliest known deadline. When a timer fires, the queue handles all due items and sets the timer for the next
-//! deadline. One timer per item would cost a put and a delete per item. One timer per item would also leave a tombstone
-//! in the shard's timer index for every lease that is acknowledged in time.
+//! A queue has at most one timer of each kind ([`QueueTimer`]). Each timer is set for the earliest known deadline. When
+//! a timer fires, the queue handles all due items and sets the timer for the next deadline. A separate timer for each
+//! item would cost a put and a delete per item. It would also leave a tombstone in the shard's timer index for every
+//! lease that is acknowledged in time.
 
 pub(crate) mod ack;
 pub(crate) mod acked;
@@ -80,7 +80,7 @@ pub use settings::{Overflow, QueueSettings, QueueState, SettingsPatch};
 /// ten minutes after the deletion, so that a watcher that reconnects learns of the deletion.
 pub(crate) const MAX_DELETED_QUEUES: u32 = 30_000;
 /// Maximum number of queues created in a room's lifetime. The limit is needed because queue numbers are 32-bit and
-/// never reused. Dead-letter queues are exempt.
+/// never reused. A room at the limit can still create dead-letter queues automatically.
 const MAX_QUEUES_EVER: u32 = u32::MAX / 2;
 
 /// Stored as the value of the key that maps a queue's name to its number.
@@ -169,7 +169,7 @@ impl Queue {
         self.wakes = true;
     }
 
-    /// Stores the changes as one new revision of the room.
+    /// Stores the changes made to this queue, and gives them one new revision of the room.
     pub fn store(self, state: &mut State<'_>) -> Result<Revision, TableError> {
         let revision = state.next_revision(self.room)?;
         self.store_at_revision(state, revision)?;

@@ -40,14 +40,14 @@ pub fn clock(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Times
     Ok(ShardHeader::load(reads, &Keys::new(group))?.clock)
 }
 
-/// Returns the item counts of all queues of the shard.
+/// Returns the item counts, summed over all queues of the shard.
 pub fn backlog(reads: &(impl TableReads + ?Sized), group: GroupId) -> Result<Backlog, TableError> {
     Ok(ShardHeader::load(reads, &Keys::new(group))?.backlog)
 }
 
 /// Loads a record that another key refers to, such as the header of a queue or document that was found by name. A
-/// missing record is an error unless the room is being deleted. Deleting a room removes the record before the key that
-/// refers to the record.
+/// missing record is an error unless the room is being deleted. Room deletion proceeds in steps, and may already have
+/// removed the record but not yet the key that refers to it.
 fn named<T: Record>(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -1,8 +1,8 @@
 //! Deduplicates unary calls by request id: for 10 minutes, a retry gets the outcome of the first call.
 //!
-//! With the outcome, the shard stores what the request changed: the kind of operation, the slot, the room, and the
-//! queue or document name. The shard refuses a request that reuses the id for another operation or another queue. The
-//! stored outcome belongs to the first request and would mislead the second caller.
+//! With the outcome, the shard stores the request's target: the kind of operation, the hash slot, the room, and the
+//! queue or document name. The shard refuses a request that reuses the id for another target. Returning the stored
+//! outcome would mislead that caller, because the outcome belongs to a different request.
 
 use bytes::Bytes;
 use conclave_types::limits::REQUEST_ID_EXPIRY_MS;
@@ -23,21 +23,22 @@ struct StoredRequest {
     outcome: Bytes,
 }
 
-/// Identifies what a request changed. Stored with the outcome, to detect the reuse of a request id for something else.
+/// Identifies the room, queue or document that a request changed. Stored with the request's outcome, to detect a client
+/// that reuses the request id for a different request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StoredRequestTarget {
     kind: u8,
     slot: u64,
     /// Number of the room, or 0 for a room that is being created.
     room: u64,
-    /// Name of the queue, of the document, or of the room being created. Empty if the target is an existing room.
-    /// Different queues use the same item numbers. Without the name, a stored result for one queue could be mistaken
-    /// for a result for another queue.
+    /// Name of the queue or document that the request addresses, or of the room that it creates. Empty if the request
+    /// addresses an existing room as a whole. The name is needed because different queues use the same item numbers.
+    /// Without it, a stored result for one queue could be mistaken for a result for another queue.
     name: Bytes,
 }
 
 impl StoredRequestTarget {
-    /// Returns `None` for operations whose outcome is never stored for retries.
+    /// Returns the kind and target of `operation`, or `None` if the operation's outcome is never stored for retries.
     fn of(operation: &Operation) -> Option<StoredRequestTarget> {
         StoredRequestTarget::new(operation.kind()?, operation.target())
     }

@@ -42,8 +42,8 @@ pub(crate) struct RoomHeader {
     pub live_queues: u32,
     /// Number of deleted queues whose header records have not been removed yet.
     pub deleted_queues: u32,
-    /// Highest item number issued by any deleted queue. A new queue numbers its items from here on. A late ack for an
-    /// item of a deleted queue therefore never matches an item of a new queue.
+    /// Highest item number issued by any deleted queue. A new queue's item numbers start above this number. A late ack
+    /// for an item of a deleted queue therefore never matches an item of a new queue.
     pub last_item: u64,
     /// Number of documents ever created, which is also the newest document's number.
     pub documents: u32,
@@ -71,8 +71,9 @@ impl Record for RoomHeader {
         for count in [self.queues, self.documents, self.live_documents] {
             writer.varint(count.into());
         }
-        // Omit the last three fields in the common case: no queue was ever deleted, and every queue counts towards the
-        // room's queue limit. Records written by older releases also lack these fields.
+        // Omit the last three fields in the common case, in which they add no information: no queue was ever deleted,
+        // and every queue counts towards the room's queue limit. Records written by older releases also lack these
+        // fields.
         if (self.live_queues, self.last_item, self.deleted_queues) != (self.queues, 0, 0) {
             writer.varint(self.live_queues.into());
             writer.varint(self.last_item);

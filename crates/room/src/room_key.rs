@@ -5,11 +5,12 @@
 //! create → Invited → redeem ──↗
 //! ```
 //!
-//! The text of a key is never stored. The leader computes it from the room's uid and the key's number and format.
+//! The text of a key, which a client sends as its credential, is never stored. The leader computes the text from three
+//! values: the room's uid, the key's number and the key's format.
 //!
 //! A key's scopes can take 4 KiB, so they are stored in a separate record, which a scan of all keys need not read. No
-//! timer deletes an expired key. The key stays stored until the room needs the space, so that its holder can be told
-//! that it has expired.
+//! timer deletes an expired key. The key stays stored so that a client that presents it can be told that it has
+//! expired. It is deleted when the room needs space for new keys.
 
 pub(crate) mod create;
 pub(crate) mod redeem;
@@ -36,15 +37,17 @@ pub struct RoomKey {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoomKeyFormat {
     pub prefix: String,
-    /// True if the text has 48 digits after the prefix, false if it has 64.
+    /// True if the key's text has 48 hexadecimal digits after the prefix, false if it has 64.
     pub short: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RoomKeyState {
-    /// The key is not valid until its invite is redeemed. The key's lifetime, `ttl_ms`, counts from then.
+    /// The key is not valid until its invite is redeemed. The key's lifetime, `ttl_ms`, starts when the invite is
+    /// redeemed.
     Invited { invite_expire_time: Timestamp, ttl_ms: Option<u64> },
-    /// The key is valid until `expire_time`. `invite_expire_time` is set if the key came from an invite.
+    /// The key is valid until `expire_time`. `invite_expire_time` is set only if the key was obtained by redeeming an
+    /// invite.
     Active { expire_time: Option<Timestamp>, invite_expire_time: Option<Timestamp> },
 }
 
@@ -94,7 +97,7 @@ impl RoomKeyCounts {
         state.overlay.put(state.keys.room_key_counts_record_key(room), self.encode());
     }
 
-    /// Deletes the records of a stored key, and stops counting the key.
+    /// Deletes the records of a room key, and decrements the room's count of stored keys.
     fn delete_key(&mut self, state: &mut State<'_>, room: RoomUid, number: RoomKeyNumber) {
         state.overlay.delete(state.keys.room_key(room, number));
         state.overlay.delete(state.keys.room_key_scopes_storage_key(room, number));

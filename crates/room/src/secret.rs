@@ -1,9 +1,11 @@
 //! Defines the records of a room's secrets.
 //!
 //! The leader encrypts a value before it proposes the write, so this crate only ever sees encrypted bytes. A write
-//! takes a revision of the room, which becomes the secret's version, but emits no event and keeps no history.
+//! increments the room's revision, and the new revision becomes the secret's version. The write emits no event, and old
+//! values are not kept.
 //!
-//! A secret has two records, its description and its value, so that listing secrets reads no value.
+//! A secret is stored as two records: one for its metadata and one for its value. Listing secrets therefore reads no
+//! values.
 
 pub(crate) mod delete;
 pub(crate) mod put;
@@ -21,13 +23,13 @@ use crate::{Refusal, TableError};
 /// Everything about a secret except its name and value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SecretDescription {
-    /// The room's revision at the last write.
+    /// The room's revision at which the secret was last written.
     pub version: Revision,
     pub update_time: Timestamp,
     pub updated_by: ParticipantName,
 }
 
-/// A secret's value as the leader encrypted it.
+/// A secret's value, encrypted by the shard's leader.
 #[derive(Clone, PartialEq, Eq)]
 pub struct EncryptedSecret(pub Bytes);
 

@@ -1,5 +1,5 @@
-//! Implements sessions, in which a client's durable frames take effect once and in order, across any number of streams
-//! and hosts.
+//! Implements sessions. In a session, a client's writes to the Raft log (durable frames) take effect once and in order,
+//! even if the client reconnects or its host changes.
 //!
 //! ```text
 //!        first durable frame            10 min without one
@@ -10,11 +10,11 @@
 //!
 //! A frame is applied only if its sequence number is above that of the last applied frame, so frames are never
 //! reordered. A resent frame gets the stored outcome of the original. If a resent frame has no stored outcome, the
-//! original was refused before it reached the Raft log. Outcomes are stored until the client acknowledges them. All of
-//! a session's outcomes from one log entry share one key.
+//! original was refused before it reached the Raft log. Outcomes are stored until the client acknowledges them. The
+//! outcomes that one log entry produces for a session are stored together, under one key.
 //!
-//! An expired session keeps its record until an `Advance` command runs the expiry timer. A client that resumes slightly
-//! too late therefore still finds its session.
+//! The record of an expired session is deleted only when the leader proposes an `Advance` command, which runs the due
+//! timers. A client that resumes before that command still finds its session.
 
 pub(crate) mod attach;
 pub(crate) mod expire;
@@ -33,9 +33,9 @@ use crate::{SessionFrame, TableError, Tables};
 pub(crate) use kept::{CurrentEntryOutcomes, StoredOutcomeRange};
 
 /// Maximum number of outcomes that a session stores for retries. Above this number, the oldest outcomes are dropped as
-/// if the client had acknowledged them. All outcomes of one log entry share a key and are dropped together, which can
-/// drop more than the excess. To leave a margin, the limit is twice the number of unacknowledged frames that the host
-/// allows.
+/// if the client had acknowledged them. All outcomes of one log entry are dropped together, because they share a key,
+/// so more outcomes than necessary may be dropped. To keep those that a client still needs, the limit is twice the
+/// number of unacknowledged frames that the host allows.
 const MAX_STORED_OUTCOMES: u64 = 2 * MAX_UNACKNOWLEDGED_FRAMES as u64;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,15 +44,16 @@ pub(crate) struct SessionRecord {
     /// Number of the session's current stream. The number increases each time the client resumes the session. Frames
     /// from streams with lower numbers are refused.
     pub attachment: AttachmentNumber,
-    /// Number of the newest stream that sent a durable frame. A client may resume with the token of this stream or of
-    /// any later stream. This stream's token stays valid because the Welcome reply that carries a later token can be
-    /// lost.
+    /// Number of the newest stream that sent a durable frame. A client may resume with the resume token of this stream
+    /// or of any later stream. This stream's token must stay valid, because the client may never have received the
+    /// Welcome reply with a newer token.
     pub used: AttachmentNumber,
-    /// Highest sequence number among the durable frames applied so far.
+    /// Highest sequence number among the session's durable frames (requests that go through the Raft log) applied so
+    /// far.
     pub last: Sequence,
     /// The client has received the replies to all durable frames up to this sequence number.
     pub acknowledged: Sequence,
-    /// Time of the last durable frame or attach.
+    /// Time at which the session last sent a write (a durable frame) or was attached to a stream.
     pub active: Timestamp,
     /// Deadline of the session's expiry timer. New frames do not move the timer. If the timer fires while the session
     /// is still active, the timer is set again for a later time.
@@ -98,8 +99,8 @@ impl SessionRecord {
         self.drop_oldest_outcomes(state, room, session, held);
     }
 
-    /// Drops the oldest stored outcomes above the limit, so the record stays bounded even if the client never
-    /// acknowledges.
+    /// Drops the session's oldest stored outcomes until at most `MAX_STORED_OUTCOMES` remain. The session's record thus
+    /// stays bounded even if the client never acknowledges a reply.
     fn bound(&mut self, state: &mut State<'_>, room: RoomUid, session: SessionId) {
         while self.kept.iter().map(|range| u64::from(range.count)).sum::<u64>() > MAX_STORED_OUTCOMES {
             self.acknowledged = self.acknowledged.max(self.kept[0].last);

@@ -1,10 +1,10 @@
 //! Presents the shard's state to a batch of log entries: the stored data plus the batch's changes so far.
 //!
 //! The batch collects its writes in an in-memory buffer, the overlay. Records that many commands touch are cached in
-//! decoded form, and are encoded into the overlay once per log entry. These records are the shard, room, queue,
-//! document and message log headers, the Yjs clocks and the session records. All other writes go directly to the
-//! overlay. The cache and the overlay both support savepoints. Rolling a command back also discards the effects that it
-//! emitted and the revisions that it allocated.
+//! decoded form, and are encoded into the overlay once per log entry. These records are the Yjs clocks, the session
+//! records, and the headers of the shard, rooms, queues, documents and message logs. All other writes go directly to
+//! the overlay. The cache and the overlay both support savepoints, to roll back a single command. A rollback also
+//! discards the effects that the command emitted and the revisions that it allocated.
 
 mod effects;
 mod records;
@@ -38,7 +38,8 @@ pub(crate) struct State<'a> {
     pub overlay: Overlay<'a>,
     shard: ShardHeader,
     shard_saved: ShardHeader,
-    /// Counts of expired leases, expired items and dead letters in the current entry.
+    /// Counts of the leases that expired, the items that expired and the items that were dead-lettered while the
+    /// current log entry is applied.
     pub endings: Endings,
     endings_saved: Endings,
     records: Records,
@@ -85,14 +86,14 @@ impl<'a> State<'a> {
         self.shard.clock = self.shard.clock.max(stamp.time);
     }
 
-    /// Writes the log entry's cached changes to the batch's write buffer (the overlay), and returns the entry's
-    /// effects.
+    /// Finishes applying a log entry. Writes the changes that the entry made in the cache to the write buffer (the
+    /// overlay). Returns the entry's effects, which tell the host what to do next, such as publishing a change.
     pub fn end_entry(&mut self) -> Result<Vec<Effect>, TableError> {
         self.flush();
         self.overlay.put(self.keys.shard(), self.shard.encode());
         let mut changes = Vec::new();
         for ((room, queue), actor) in self.effects.take_changed_queues() {
-            // The header is missing if the room was deleted and purged in this entry.
+            // The queue's header is missing if this log entry deleted the room and removed its data.
             if let Some(header) = self.find_queue(room, queue)? {
                 let (ready, changed) = (header.ready(), header.changed);
                 let QueueHeader { name: queue, leased, standing, .. } = header;
@@ -108,7 +109,8 @@ impl<'a> State<'a> {
         Ok(self.effects.take(changes))
     }
 
-    /// Returns the batch's writes and record cache. Must be called after the last entry has ended.
+    /// Returns the writes of this batch of log entries, and the cache of decoded records for the next batch. Call this
+    /// only after `end_entry` for the batch's last entry.
     pub fn finish(self) -> (Writes, Warm) {
         (self.overlay.into_writes(), Warm::of(self.shard, self.records))
     }
@@ -154,8 +156,8 @@ impl<'a> State<'a> {
     fn flush(&mut self) {
         let State { keys, overlay, records, .. } = self;
         for ((room, session), open) in std::mem::take(&mut self.open_outcomes) {
-            // Adding an outcome also put the session's record in the cache. The record can be missing only if the room
-            // was purged later in this log entry.
+            // The session's record was cached when its outcome was added to `open_outcomes`. The record can be missing
+            // only if a later command of this log entry purged the room.
             let Some(record) = records.sessions.peek(&(room, session)) else { continue };
             let mut record = record.clone();
             if open.last() > record.acknowledged {
@@ -220,7 +222,7 @@ impl<'a> State<'a> {
     }
 
     /// Records that the changes at the revisions of `span` belong to one commit. A rollback does not undo this call, so
-    /// the commit must not be refused afterwards.
+    /// call it only once the commit can no longer be refused.
     pub fn mark_changes_as_commit(&mut self, room: RoomUid, span: CommitSpan) {
         self.effects.add_commit(room, span);
     }

@@ -1,7 +1,8 @@
-//! Encodes the outcomes that are stored for retries, keyed by session sequence number or by request id.
+//! Encodes command outcomes for storage, so that a retry can get the original outcome. An outcome is stored under the
+//! command's session sequence number or request id.
 //!
-//! A stored outcome has only codes, ids and revisions, and never an item body. It takes at most 64 bytes, except for
-//! the outcome of a [`commit`], which takes a few bytes for each write.
+//! A stored outcome has only codes, ids and revisions, and never an item body. It takes at most 64 bytes. Only the
+//! outcome of a [`commit`] can be larger: it takes a few bytes for each write in the commit.
 
 mod commit;
 mod refusal;

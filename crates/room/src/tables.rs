@@ -14,7 +14,7 @@ pub type Pairs<'a> = Box<dyn Iterator<Item = Result<(Bytes, Bytes), TableError>>
 pub trait TableReads {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, TableError>;
 
-    /// Pairs with `from <= key < to`, ascending.
+    /// Iterates over the key-value pairs with `from <= key < to`, in ascending key order.
     fn scan(&self, from: &[u8], to: &[u8]) -> Pairs<'_>;
 }
 

@@ -1,4 +1,4 @@
-//! Defines the interface of an operation, which is one transaction over the shard's state.
+//! Defines the trait that every operation implements. An operation is one transaction over the shard's state.
 
 use conclave_types::{RoomKeyNumber, RoomName, RoomUid, Slot};
 
@@ -17,7 +17,7 @@ pub(crate) trait Apply {
         0
     }
 
-    /// Changes the state. After a refusal the caller rolls all changes back.
+    /// Applies the operation to `state`. If the operation is refused partway, the caller rolls back all of its changes.
     fn apply(self, state: &mut State<'_>) -> Result<Outcome, ApplyError>;
 }
 
@@ -28,8 +28,8 @@ pub(crate) enum Target<'a> {
     /// A room that is being created, identified by its hash slot and name.
     NewRoom(Slot, &'a RoomName),
     Room(RoomUid),
-    /// A queue, document, key-value entry or secret of a room, identified by its name. A commit is identified by its
-    /// hash, and a new room key by its participant.
+    /// Something inside a room. For a queue, document, key-value entry or secret, the bytes are its name. For a commit,
+    /// they are the commit's hash. For a new room key, they are the name of the key's participant.
     Child(RoomUid, &'a [u8]),
     RoomKey(RoomUid, RoomKeyNumber),
 }
@@ -46,7 +46,8 @@ pub(crate) enum ApplyError {
 }
 
 impl ApplyError {
-    /// Attributes a refusal to one condition or write of a commit.
+    /// If this error is a refusal, adds to it which condition or write of the commit was refused. Returns other errors
+    /// unchanged.
     pub fn attribute_to_commit_part(self, part: CommitPart) -> ApplyError {
         match self {
             ApplyError::Refused(refusal) => ApplyError::PartRefused(part, refusal),

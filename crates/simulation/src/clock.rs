@@ -34,7 +34,7 @@ impl Offset {
     }
 }
 
-/// The clocks of one machine.
+/// The wall clock and the monotonic clock of one simulated machine.
 #[derive(Debug, Clone, Default)]
 pub struct MachineClock {
     pub now: Arc<Now>,

@@ -106,7 +106,8 @@ impl Disk {
         match step {
             Step::Done => true,
             Step::Closed => false,
-            // A write that fails on a full disk is expected, so do not panic. The fault injector will stop the process.
+            // Do not panic, because a failed write is expected when the simulated disk is full. The fault injector will
+            // stop the process.
             Step::Fatal(_) if self.has_failed_a_write() => false,
             Step::Fatal(reason) => panic!("a memory engine failed: {reason}"),
         }

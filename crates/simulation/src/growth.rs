@@ -1,8 +1,10 @@
-//! The growth scenario: a cluster grows from three to five hosts, and then each founder is replaced by a new host.
+//! The growth scenario: a cluster grows from three to five hosts, and then each of the three original hosts (founders)
+//! is replaced by a new host.
 //!
-//! A simulated [`operator`] leads the cluster through four stages: the growth, and one replacement per founder. Each
-//! stage begins with random faults. These faults then pause until the stage ends, because most moves wait for healthy
-//! replicas. Throughout each stage, [`interruption`] crashes hosts at chosen steps of a move.
+//! A simulated [`operator`] leads the cluster through four stages: the growth, and one replacement for each of the
+//! three initial hosts. Each stage begins with random faults. These faults then pause until the stage ends, because the
+//! cluster usually moves a replica only while the group's replicas are healthy. Throughout each stage, [`interruption`]
+//! crashes hosts at chosen steps of a replica move.
 
 pub mod interruption;
 mod operator;
@@ -24,31 +26,35 @@ use crate::plan::{FOUNDERS, Plan};
 use interruption::{Interruptions, Step};
 use operator::{Operator, OperatorState, Request};
 
-/// Number of stages: the growth to five hosts, and one replacement per founder.
+/// Number of stages in the scenario: one in which the cluster grows to five hosts, and one for replacing each of the
+/// initial hosts.
 const STAGES: u32 = 1 + FOUNDERS as u32;
-/// Time limit for a stage, after its random faults have paused. The limit allows for the 30 s after which a replica
-/// move is reversed if its target host does not answer.
+/// Time limit for one stage (growing the cluster, or replacing one host), counted from when the random faults pause.
+/// The limit includes 30 s for a replica move whose target host does not answer; after that time the cluster reverses
+/// the move.
 const STAGE_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Names of the event counters of a run. The counters for interrupted steps of a replica move are named by
-/// `Step::event_name` instead.
+/// Names of the counters for events in a simulation run. Further counters, one for each step at which a replica move
+/// can be interrupted, get their names from `Step::event_name`.
 const ENDED_MOVES: &str = "ended moves";
 const DRAINED_FOUNDERS: &str = "drained founders";
 const KILLED_FOUNDERS: &str = "killed founders";
 
-/// Returns the names of the events that must occur when the growth scenario runs with many seeds.
+/// Returns the names of the events that must each occur at least once when the growth scenario (adding and removing
+/// hosts) runs with many seeds.
 pub fn required_events() -> impl Iterator<Item = &'static str> {
     [ENDED_MOVES, DRAINED_FOUNDERS, KILLED_FOUNDERS].into_iter().chain(Step::ALL.map(Step::event_name))
 }
 
-/// Carries out the operator's requests and schedules the faults of each stage.
+/// Runs the scenario in which a simulated operator adds and removes hosts. Carries out the operator's requests, and
+/// schedules the faults for each stage of the scenario.
 pub struct Growth {
     machines: Vec<Arc<Machine>>,
     operator: Arc<Mutex<OperatorState>>,
     interruptions: Interruptions,
-    /// Duration of the random faults at the start of each stage.
+    /// Time for which random faults are injected at the start of each stage of the scenario.
     harm_per_stage: Duration,
-    /// Time at which the random faults of the current stage pause.
+    /// Time at which the current stage of the scenario stops injecting random faults. The next stage starts them again.
     harm_ends: Duration,
     are_faults_paused: bool,
     events: BTreeMap<&'static str, u64>,
@@ -78,7 +84,8 @@ impl Growth {
         self.operator.lock().is_complete
     }
 
-    /// Starts and stops hosts, and injects the faults that are due. Fails if the current stage takes too long.
+    /// Starts and stops hosts, and injects the faults that are due. Fails if the current stage of the cluster's growth
+    /// takes too long.
     pub fn act(&mut self, sim: &mut Sim<'static>, nemesis: &mut Nemesis, faults: &Faults) -> Result<()> {
         let now = sim.elapsed();
         let requests = std::mem::take(&mut self.operator.lock().requests);

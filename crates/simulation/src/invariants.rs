@@ -24,7 +24,7 @@ use reopened::Reopened;
 /// A replica's status, with the machine and process that reported it.
 pub struct Observation<'a> {
     pub machine: &'a str,
-    /// Number of the process on that machine, which grows with each restart.
+    /// Number of the host process on `machine`. The number increases with each restart.
     pub incarnation: u64,
     pub replica: &'a GroupStatus,
 }
@@ -79,8 +79,8 @@ impl Invariants {
     }
 }
 
-/// True if the disk holds a key of `group` in the log or state `family`. Both families start their keys with the group
-/// id, so one key range serves for both.
+/// True if the column family `family`, which must be the log or the state family, holds a key of `group`. In both
+/// families every key starts with the group id, so the same key range works for both.
 fn holds_keys_of(engine: &dyn Engine, family: Family, group: GroupId) -> bool {
     engine.scan(family, state_range(group)).next().is_some()
 }

@@ -28,7 +28,7 @@ const REMOVAL_MESSAGE: &str = "was removed from the cluster";
 /// An instruction from the fault injector to a running host.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Order {
-    /// Transfer leadership of the n-th group that the host leads.
+    /// Transfer the leadership of one Raft group. The number is an index into the groups that the host leads.
     Transfer(usize),
     /// Transfer all leaderships and exit, as on SIGTERM.
     Drain,
@@ -57,7 +57,8 @@ pub struct Machine {
     orders: Mutex<Option<mpsc::Sender<Order>>>,
     running: Mutex<Option<Arc<Running>>>,
     lives: AtomicU64,
-    /// Addresses through which the host joins the cluster. They stay the same at each restart. Empty for a founder.
+    /// Addresses through which the host joins the cluster. They stay the same at each restart. Empty for one of the
+    /// cluster's initial hosts.
     join: Mutex<Vec<String>>,
     in_service: AtomicBool,
     /// True once the operator removes the host. The host may then exit with [`REMOVAL_MESSAGE`].
@@ -113,8 +114,8 @@ impl Machine {
         self.in_service.load(Ordering::Relaxed)
     }
 
-    /// Allows the host to exit on the grounds that it was removed from the cluster. Before this call, such an exit is a
-    /// violation.
+    /// Tells the simulation that this host may now exit because it was removed from the cluster. Before this call, such
+    /// an exit fails the run.
     pub fn expect_removal(&self) {
         self.expects_removal.store(true, Ordering::Relaxed);
     }
@@ -212,7 +213,7 @@ impl Machine {
     /// Sends an instruction from the fault injector to the running host. Does nothing if the host is down.
     pub fn order(&self, order: Order) {
         if let Some(orders) = &*self.orders.lock() {
-            // The send may fail if the host has exited or is shutting down.
+            // Ignore a failed send, because the host may have exited or be shutting down.
             let _ = orders.try_send(order);
         }
     }

@@ -48,7 +48,8 @@ fn one(options: &Options) -> Result<ExitCode> {
         history.save(path)?;
     }
     println!("{}", serde_json::to_string(&outcome)?);
-    // Exit without teardown, which would only make the remaining tasks report errors.
+    // Exit without shutting the simulation down. A shutdown would only make the tasks that are still running report
+    // errors.
     std::process::exit(match outcome.finding {
         Finding::Nothing => 0,
         Finding::Violations(_) => 1,

@@ -43,7 +43,7 @@ struct Active {
 }
 
 enum FaultState {
-    /// Hosts that are down, and the number of further crashes planned for them.
+    /// Hosts that are down. `again` is the number of further crashes planned for them.
     Down {
         hosts: Vec<usize>,
         again: usize,

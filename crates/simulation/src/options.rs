@@ -27,7 +27,7 @@ pub struct Options {
     /// If set, each seed runs the workload that tests lease expiry instead of the general workload. A run ends once
     /// this many leases of queue items have expired.
     pub expiries: Option<u64>,
-    /// Run the growth scenario: the cluster grows from three to five hosts and then replaces its founders.
+    /// Run the growth scenario: the cluster grows from three to five hosts, and then replaces the three original hosts.
     pub grow: bool,
     pub hosts: Option<usize>,
     pub minutes: Option<u64>,

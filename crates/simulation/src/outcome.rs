@@ -81,7 +81,8 @@ pub struct Outcome {
     pub faults: BTreeMap<String, u64>,
     /// For each kind of operation, three counts: acknowledged, rejected, and ended with an unknown outcome.
     pub operations: BTreeMap<String, [u64; 3]>,
-    /// Counts of the events of key-value state and of commits, such as expired entries and lost leases.
+    /// Number of observed events of each kind that concerns key-value state or commits, such as expired entries and
+    /// lost leases.
     #[serde(default)]
     pub state_events: BTreeMap<String, u64>,
     /// Counts of the events in a run that adds and removes hosts, such as replica moves that ended. Empty in other

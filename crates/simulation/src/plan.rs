@@ -37,10 +37,10 @@ pub const FOUNDERS: usize = 3;
 /// Number of hosts to which the cluster grows before its founders are replaced.
 pub const GROWN_HOSTS: usize = 5;
 
-/// The way in which a founder leaves the cluster in the growth scenario.
+/// The way in which one of the cluster's initial hosts leaves, in the scenario that grows the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum Departure {
-    /// The operator drains the running host and then removes it.
+    /// The operator drains the running host, which moves its replicas to other hosts, and then removes the host.
     Drained,
     /// The host crashes and never restarts. The other hosts rebuild its replicas, and the operator then removes it.
     Killed,
@@ -55,7 +55,7 @@ pub struct Plan {
     pub gateways: usize,
     pub shards: u16,
     pub rooms: usize,
-    /// Smallest step of simulated time. Messages are delivered at the start of a tick.
+    /// Smallest step of simulated time. Network messages are delivered at the start of a step.
     pub tick: Duration,
     /// Time that a simulated client waits between two of its actions.
     pub pace: Duration,
@@ -63,23 +63,24 @@ pub struct Plan {
     pub large_sends: usize,
     /// Minimum and maximum network latency of a message.
     pub latency: (Duration, Duration),
-    /// Maximum sync duration of a healthy disk.
+    /// Longest time that an fsync takes on a simulated disk without faults.
     pub sync: Duration,
     /// Error of each host's wall clock, in milliseconds.
     pub clock_offsets: Vec<i64>,
     pub kinds: Vec<Kind>,
-    /// Maximum time between the starts of two faults.
+    /// Maximum time between the starts of two consecutive faults.
     pub quiet: Duration,
     /// If set, the run uses the workload that tests lease expiry instead of the general workload. The run ends once
     /// this many leases of queue items have expired.
     pub expiries: Option<u64>,
-    /// The way in which each founder leaves the cluster. Empty unless the run is the growth scenario.
+    /// The way in which each of the cluster's initial hosts leaves it. Empty except in the growth scenario, which adds
+    /// hosts and then replaces the initial ones.
     pub departures: Vec<Departure>,
     /// Duration of the phase in which faults are injected. The phase starts at the workload's first write. A run that
-    /// tests lease expiry ends the phase earlier, once enough leases have expired. The growth scenario
+    /// tests lease expiry ends the phase earlier, once enough leases have expired. A run that adds and replaces hosts
     /// divides this duration among its stages.
     pub harm: Duration,
-    /// Time from the last fault to the end of the workload.
+    /// Duration of the recovery phase, in which the workload keeps running after the last injected fault.
     pub heal: Duration,
     #[serde(skip)]
     pub raft: RaftOptions,
@@ -119,8 +120,8 @@ impl Plan {
             harm: lasts.saturating_sub(HEAL),
             heal: HEAL,
             raft: raft(&mut dice),
-            // Add any new random draw at the end. An earlier draw would shift the random sequence, and change the plans
-            // of known seeds.
+            // Add any new use of `dice` after all existing ones. Using `dice` earlier would shift the random sequence,
+            // so existing seeds would produce different plans.
             balance: BalanceOptions {
                 balance_leaders_after: Some(Duration::from_secs(*dice.pick(&[1, 3, 10]))),
                 ..BalanceOptions::default()
@@ -128,7 +129,7 @@ impl Plan {
         }
     }
 
-    /// Returns a plan that lets `expiries` leases expire while leaders are killed repeatedly.
+    /// Returns a plan for a simulation that kills leaders repeatedly while `expiries` leases on queue items expire.
     pub fn for_lease_expiry_test(seed: u64, expiries: u64, hosts: Option<usize>) -> Plan {
         Plan {
             expiries: Some(expiries),
@@ -139,9 +140,11 @@ impl Plan {
         }
     }
 
-    /// Returns a plan in which the cluster grows from three to five hosts and then replaces each founder.
+    /// Returns a plan in which the cluster grows from three to five hosts and then replaces each of its three original
+    /// hosts.
     ///
-    /// Such a run has many hosts, so the plan saves real time with long ticks, few shards and a light workload.
+    /// Such a run has many hosts and is slow to simulate. To speed it up, the plan uses long simulation ticks, few
+    /// shards and a light workload.
     pub fn for_growth(seed: u64, lasts: Duration) -> Plan {
         let mut dice = Dice::new(seed ^ 0x5eed_0004);
         let mut plan = Plan::new(seed, lasts, Some(GROWN_HOSTS + FOUNDERS));

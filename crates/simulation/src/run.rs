@@ -58,8 +58,8 @@ pub struct WorkloadSharedState {
     /// The workload sets this flag to stop the injection of faults early. While the flag is false, faults continue for
     /// the planned time.
     pub has_enough_faults: AtomicBool,
-    /// Number of expired leases, counted twice: first from the deliveries that clients received, second as the queues
-    /// report it.
+    /// Two counts of the expired leases. The first is derived from the deliveries that clients received. The second is
+    /// reported by the queues.
     pub expired: Mutex<Option<(u64, u64)>>,
     /// The requests and responses that the workload recorded, or the error with which the workload failed.
     pub history: Mutex<Option<Result<History>>>,
@@ -71,7 +71,7 @@ struct World {
     machines: Vec<Arc<Machine>>,
     nemesis: Nemesis,
     invariants: Invariants,
-    /// Set once the growth scenario is complete.
+    /// The scenario that adds and removes hosts. Set only once that scenario is complete.
     growth: Option<Growth>,
     stage: Arc<WorkloadSharedState>,
     trace: Arc<Trace>,
@@ -121,10 +121,10 @@ impl World {
             refusing,
             trace: trace.clone(),
         });
-        // Put the process id in the folder name, to keep the run deterministic. Under the simulated clock, `tempfile`
-        // tries the same names in every process, so parallel processes would collide. After three collisions,
-        // `tempfile` draws from the run's seeded random generator. That extra draw would change all later random
-        // choices of the run.
+        // Put the process id in the folder name, to keep the run deterministic. `tempfile` derives its names from the
+        // clock, which is simulated here, so parallel processes would otherwise try the same names. After three
+        // collisions, `tempfile` draws from the run's seeded random generator. That extra draw would change all later
+        // random choices of the run.
         let prefix = format!("conclave-simulation-{:010}-", std::process::id());
         let folders = tempfile::Builder::new().prefix(&prefix).tempdir_in(tmpfs_or_temp_folder())?;
         let mut dice = Dice::new(plan.seed ^ 0x5eed_0003);
@@ -142,7 +142,7 @@ impl World {
         let clock = MachineClock { now: now.clone(), ..MachineClock::default() };
         for (gateway, name) in gateways.iter().enumerate() {
             let (settings, clock, seed) = (settings.clone(), clock.clone(), plan.seed ^ gateway as u64);
-            // A gateway does not remember hosts, so each start needs the current addresses.
+            // A gateway stores no host addresses across restarts, so pass it the current addresses at each start.
             let machines = machines.clone();
             sim.host(name.as_str(), move || {
                 edge::run(settings.clone(), addresses_in_service(&machines), clock.clone(), seed)
@@ -211,7 +211,8 @@ impl World {
         self.check(plan, history, healed)
     }
 
-    /// Injects faults for the planned time, or until the workload has seen enough of them.
+    /// Injects faults until the time that `plan` gives for them is over, or until the workload signals that it needs no
+    /// more faults.
     fn inject_faults(&mut self, plan: &Plan, faults: &Faults) -> Result<()> {
         let harm_ends = self.sim.elapsed() + plan.harm;
         while self.sim.elapsed() < harm_ends && !self.stage.has_enough_faults.load(Ordering::Relaxed) {
@@ -222,7 +223,7 @@ impl World {
         Ok(())
     }
 
-    /// Injects faults while the cluster grows and replaces its founders.
+    /// Injects faults while the cluster adds hosts and replaces its initial hosts.
     fn grow(&mut self, plan: &Plan, faults: &Faults) -> Result<()> {
         let mut growth = Growth::start(&mut self.sim, plan, self.machines.clone());
         while !growth.is_complete() {

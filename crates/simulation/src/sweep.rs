@@ -20,7 +20,7 @@ use summary::Summary;
 /// Number of failed seeds after which no further seeds are started. Each failed seed is reported in detail.
 const MOST_FAILURES: usize = 20;
 
-/// Runs the requested seeds until they are done or time runs out, and prints a summary.
+/// Runs one simulation for each requested seed, and prints a summary. Stops early if time runs out.
 pub fn run(options: &Options) -> Result<ExitCode> {
     let began = Instant::now();
     let outcomes = sweep(options);

@@ -21,8 +21,8 @@ pub const PORT: u16 = 7_400;
 /// Time until a machine without a process refuses a connection.
 const REFUSAL_DELAY: Duration = Duration::from_millis(1);
 
-/// Names of the machines that have power but no host process. These machines refuse connections. turmoil alone would
-/// leave the connections unanswered, as after a power cut.
+/// Names of the machines that have power but no host process. The simulation makes these machines refuse connections.
+/// Otherwise turmoil, the network simulator, would leave the connections unanswered, as if the machine had no power.
 pub type RefusingMachines = Arc<Mutex<BTreeSet<String>>>;
 
 /// `host:port` of a node.

@@ -15,11 +15,11 @@ fn assert_seed_passes(seed: u64) {
     assert!(said.contains("\"finding\":\"nothing\""), "seed {seed}: {said}");
 }
 
-/// Covers two bugs:
-/// - A host permanently rejected a client's session. The session then reported an unanswered frame as rejected,
-///   although another host had accepted that frame earlier.
-/// - The rejecting host had no clock readings from other hosts to compare with. The host therefore trusted its own wall
-///   clock, which was two hours off.
+/// Regression test for two bugs:
+/// - A host permanently rejected a client's session. The client then reported an unanswered frame as rejected, although
+///   another host had accepted that frame earlier.
+/// - The rejecting host's wall clock was two hours off. The host trusted that clock, because it had no clock readings
+///   from other hosts to compare with.
 #[test]
 fn unanswered_frames_have_an_unknown_outcome_when_a_host_rejects_the_session() {
     assert_seed_passes(15);
@@ -32,8 +32,8 @@ fn etag_of_a_deleted_room_does_not_match_a_recreated_room() {
 }
 
 /// Covers a bug that occurred with only two hosts up. One host's clock was two hours slow, but was accepted as correct.
-/// While that host was leader, the time it used was several seconds in the past. A lease therefore expired early once
-/// another host became leader.
+/// While that host was leader, its log timestamps lagged several seconds behind, so it set a lease's deadline too
+/// early. The lease then expired early once another host became leader.
 #[test]
 fn slow_clock_on_one_host_does_not_expire_leases_early() {
     assert_seed_passes(1793);

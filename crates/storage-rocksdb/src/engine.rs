@@ -54,7 +54,7 @@ pub struct RocksEngine {
     /// Time at which the current WAL segment was started. The thread that starts the next segment holds this lock.
     segment_begun: Mutex<Instant>,
     measured: Mutex<Measured>,
-    /// True after RocksDB rejected a write whose record is already in the WAL.
+    /// True once RocksDB has rejected a write that this engine had already appended to the WAL.
     failed: AtomicBool,
     synced: Mutex<SyncedPositionRecorder>,
     damage: Arc<Damage>,
@@ -168,9 +168,9 @@ impl RocksEngine {
         synced.record.record(Synced { sequence, manifest }).map_err(failed)
     }
 
-    /// Returns a number that increases whenever the set of SST files changes. Each sync records the length of RocksDB's
-    /// manifest, but needs to read the manifest again only if this number has changed. Skipping that read matters at a
-    /// thousand syncs a second.
+    /// Returns a number that increases whenever the set of SST files changes. Each sync of the WAL records the length
+    /// of RocksDB's manifest, and looks that length up again only if this number has changed. At a thousand syncs a
+    /// second, a lookup for every sync would be costly.
     fn version(&self) -> Result<u64, EngineError> {
         let version = |family| self.db.property_int_value_cf(self.family(family), CURRENT_SUPER_VERSION_NUMBER);
         let versions = Family::ALL.into_iter().map(|family| Ok(version(family)?.unwrap_or_default()));
@@ -285,7 +285,8 @@ impl Engine for RocksEngine {
         };
         let families = Family::ALL.map(|family| {
             let written = &self.written[family as usize];
-            // The column family that stores the last WAL record number is counted as part of `Family::Node`.
+            // The engine keeps the number of the last WAL record in a column family of its own. Report that family's
+            // size as part of `Family::Node`.
             let own_bytes = if family == Family::Node { file_bytes(progress::family(&self.db)) } else { 0 };
             FamilyStats {
                 family,

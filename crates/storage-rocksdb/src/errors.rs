@@ -5,14 +5,15 @@
 //! A full disk does not count either, because it has lost nothing.
 //!
 //! RocksDB has no error kind for a missing file, and it reports some disk failures as corruption. This module
-//! recognizes both cases by the error message, which RocksDB's `io_posix.cc` builds from `errno`.
+//! recognizes both cases by the text of the error. RocksDB's `io_posix.cc` builds that text from `errno`.
 
 use std::path::Path;
 
 use conclave_storage::EngineError;
 use rocksdb::ErrorKind;
 
-/// Message of `ENOENT`. It means that a file listed in the manifest is missing, or that the folder is gone.
+/// Error message of `ENOENT`. From RocksDB, it means that a file listed in the manifest is missing, or that the
+/// database's folder is gone.
 const MISSING: &str = "No such file or directory";
 
 /// `errno` messages that indicate a failing disk or system. RocksDB may report these failures as corruption, but they

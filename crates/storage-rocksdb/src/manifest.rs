@@ -1,12 +1,13 @@
 //! Tracks the synced length of RocksDB's manifest, to detect a truncated or replaced manifest.
 //!
 //! The manifest lists the database's SST files and logs. RocksDB appends records to the manifest and syncs each one.
-//! RocksDB detects corruption in the middle of the manifest, but mistakes two cases for a torn last write:
+//! RocksDB detects corruption in the middle of the manifest. However, it treats two kinds of damage as a harmless
+//! incomplete last write:
 //! - The manifest is truncated.
 //! - A corrupt record claims to extend past the end of the file.
 //!
-//! In both cases RocksDB drops the affected records and their SST files without an error. To detect this loss, the
-//! engine keeps the manifest's synced length and checksum in the `SYNCED` file.
+//! In both cases RocksDB reports no error, and drops the affected manifest records and the SST files that they list. To
+//! detect this loss, the engine keeps the manifest's synced length and checksum in the `SYNCED` file.
 
 use std::fs::{self, File};
 use std::io;
@@ -46,11 +47,12 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Starts tracking the current manifest of the open database in `folder`. The tracked length starts at 0, whatever
-    /// the file's size.
+    /// Starts tracking the current manifest of the open database in `folder`. The tracked length is 0 until the first
+    /// call of `mark`, even if the file is not empty.
     pub fn follow(folder: &Path) -> io::Result<Manifest> {
         let current = fs::metadata(folder.join(CURRENT))?.ino();
-        // Sync the folder, so that `CURRENT` is durable before the `SYNCED` file records the manifest number from it.
+        // The `SYNCED` file will record the manifest number that `CURRENT` names. Sync the folder first, so that
+        // `CURRENT` is durable by then.
         File::open(folder)?.sync_all()?;
         let number = current_manifest_number(folder)?.ok_or_else(|| io::Error::other("CURRENT names no manifest"))?;
         let file = File::open(path(folder, number))?;
@@ -74,8 +76,8 @@ impl Manifest {
         }
         let length = self.file.metadata()?.len();
         if length > self.mark.length {
-            // RocksDB may not have synced the new bytes yet. Sync them now, because the `SYNCED` file may record only a
-            // durable length.
+            // RocksDB may not have synced the manifest's new bytes yet. Sync them now, because the length that is
+            // recorded in the `SYNCED` file must cover only durable bytes.
             self.file.sync_data()?;
             self.mark.checksum = checksum(&self.file, self.mark.length..length, self.mark.checksum)?;
             self.mark.length = length;

@@ -22,14 +22,15 @@ const DIAGNOSTIC_FILE_BYTES: usize = 4 * MIB;
 /// The memtable size at which RocksDB would flush by itself. The size is never reached, because the engine flushes the
 /// memtables whenever it starts a new WAL segment.
 const UNREACHED_BYTES: usize = 64 * 1024 * MIB;
-/// RocksDB's limits on the number of memtables and of L0 files. The limits are so high that RocksDB never stalls writes
-/// or manual flushes. Instead, the host throttles clients at thresholds such as [`RocksOptions::slowdown_files`].
+/// Values for RocksDB's limits on the number of memtables and of L0 files. The values are too high to be reached, so
+/// RocksDB never stalls writes or manual flushes. Instead, the host throttles clients at thresholds such as
+/// [`RocksOptions::slowdown_files`].
 const UNREACHED_MEMTABLES: i32 = 1 << 20;
 const UNREACHED_FILES: i32 = 1 << 30;
 
-/// A WAL segment that is younger than [`RocksOptions::min_segment_age`] may grow to this multiple of its size limit.
+/// Factor by which a WAL segment may exceed its size limit while it is younger than [`RocksOptions::min_segment_age`].
 /// During a flush, the memtables hold the data of two segments. Two segments of the maximum size must therefore stay
-/// below [`RocksOptions::slowdown_bytes`].
+/// below [`RocksOptions::slowdown_bytes`], or clients would be throttled.
 const SEGMENT_GROWTH_FACTOR: u64 = 5;
 
 /// Refill period of the rate limiter for flushes and compactions, in microseconds.
@@ -44,8 +45,8 @@ pub struct RocksOptions {
     /// Size limit of a WAL segment. At this size, the engine starts the next segment and flushes the memtables. Default
     /// 16 MiB.
     ///
-    /// Small segments make writes cheap, because the engine soon reuses their files and memory instead of allocating
-    /// more (docs/design/storage.md).
+    /// Small segments make writes cheap. The engine can soon reuse the file and the memory of a small segment, and so
+    /// need not allocate more (docs/design/storage.md).
     pub segment_size_bytes: u64,
     /// Minimum age of a WAL segment before the next one starts. A younger segment ends only if it grows to five times
     /// `segment_size_bytes`. Default 500 ms.
@@ -66,10 +67,11 @@ pub struct RocksOptions {
     /// reduced the throughput of queue sends by a seventh. The cost of a high trigger is that a read checks the bloom
     /// filters of up to this many L0 files.
     pub state_l0_compaction_trigger: i32,
-    /// Thresholds at which clients are throttled (`slowdown_`) and rejected (`stop_`):
-    /// - L0 files of all families: default 200 and 600
-    /// - bytes in memtables: default 192 and 352 MiB
-    /// - bytes pending compaction: default 32 and 128 GiB
+    /// This field and the next five are the thresholds at which clients' writes are throttled (`slowdown_`) and
+    /// rejected (`stop_`):
+    /// - L0 files of all column families: by default throttled at 200, rejected at 600
+    /// - bytes in memtables: by default 192 and 352 MiB
+    /// - bytes pending compaction: by default 32 and 128 GiB
     pub slowdown_files: i32,
     pub stop_files: i32,
     pub slowdown_bytes: u64,
@@ -82,9 +84,9 @@ pub struct RocksOptions {
     /// tombstones. Default 0.5.
     ///
     /// The fraction applies to the whole file. RocksDB can also count tombstones in a sliding window of adjacent keys,
-    /// but that mode compacts too often here. A host stores the results of writes under adjacent keys to answer
-    /// retries, and later deletes them together. With the sliding window, those deletions triggered a compaction of
-    /// every new file with all existing state, even when clients only sent queue items.
+    /// but that mode compacts too often here. To answer retries, a host stores the results of writes under adjacent
+    /// keys, and later deletes them together. In the sliding-window mode, those adjacent tombstones made RocksDB
+    /// compact every new file together with all existing state. This happened even when clients only sent queue items.
     pub state_deleted_part: f64,
     /// SST files are synced incrementally in steps of this size while they are written. Default 256 KiB. The steps are
     /// small because a WAL sync has to wait until the disk has finished the step in progress.
@@ -140,7 +142,8 @@ impl RocksOptions {
 
     pub(crate) fn database(&self, cache: &Cache) -> Options {
         // Make each incremental sync of an SST file wait for the previous one. Without this option, many incremental
-        // syncs could queue up at the disk and delay a WAL sync. The Rust binding has no setter for this option.
+        // syncs could queue up at the disk and delay a WAL sync. The option is set from a string, because the Rust
+        // binding has no setter for it.
         let mut options = Options::default()
             .get_options_from_string("strict_bytes_per_sync=true")
             .expect("RocksDB has had this option for years");
@@ -155,8 +158,8 @@ impl RocksOptions {
         options.set_max_open_files(self.max_open_files);
         // Flush all column families atomically, so that the SST files hold a prefix of the writes.
         options.set_atomic_flush(true);
-        // The write buffer manager only makes memtable memory count toward the block cache's size. Its own limit is
-        // never reached.
+        // The write buffer manager has one purpose here: it counts memtable memory toward the block cache's size. The
+        // manager's own memory limit is so high that it is never reached.
         let memory = WriteBufferManager::new_write_buffer_manager_with_cache(UNREACHED_BYTES, false, cache.clone());
         options.set_write_buffer_manager(&memory);
         if let Some(rate) = self.background_bytes_per_second {
@@ -215,8 +218,8 @@ impl RocksOptions {
 
 /// Returns a RocksDB environment that runs flushes and compactions at low CPU priority. All hosts of a shard receive
 /// the same writes, so they flush and compact at the same time. At normal priority, that work would slow down all
-/// replicas of the shard at once. The low priority halves the p99 latency at 70% of the peak rate in `cargo xtask bench
-/// sustained 1KiBx64`.
+/// replicas of the shard at once. In `cargo xtask bench sustained 1KiBx64`, the low priority halves the p99 latency
+/// when the load is 70% of the maximum throughput.
 fn low_cpu_priority_env() -> Env {
     let mut env = Env::new().expect("the default environment is always there");
     env.lower_thread_pool_cpu_priority();

@@ -4,7 +4,8 @@
 //! and together cover the range. A range tombstone hides older keys, but not the keys in its own file. RocksDB ingests
 //! all files with one manifest record, so readers and crash recovery see either the old range or the new one.
 //!
-//! If the new contents are small, they are written as one batch instead, which is faster and creates no file.
+//! If the range's new contents are small, they are written as one write batch instead of being ingested. That is faster
+//! and creates no file.
 //!
 //! Before an ingestion, the engine flushes all earlier writes, for two reasons:
 //! - An ingestion is durable at once. Without the flush, a crash could keep the ingestion but lose earlier writes, such
@@ -29,13 +30,14 @@ use crate::RocksEngine;
 
 const FOLDER_NAME: &str = "staging";
 
-/// The size limit of a new SST file is at least the total size of the finished files divided by this number. A large
-/// range thus needs few files, which matters because ingesting each file takes about half a millisecond.
+/// Makes SST files grow with the amount of staged data. The size limit of a new file is at least the total size of the
+/// finished files divided by this number. A large key range thus needs few files, which matters because ingesting each
+/// file takes about half a millisecond.
 const FILES: u64 = 16;
 
-/// Number of attempts to flush the memtables and then ingest without blocking writers. An attempt fails if concurrent
-/// writes near the range have reached a memtable since the flush. After this many failures, RocksDB may flush during
-/// the ingestion, which blocks writers. In practice, two attempts have always been enough.
+/// Number of attempts to flush the memtables and then ingest the SST files without blocking writers. An attempt fails
+/// if keys near the ingested range were written since the flush. After this many failures, RocksDB is allowed to flush
+/// during the ingestion, which blocks writers. In practice, two attempts have always been enough.
 const FLUSH_ATTEMPTS: usize = 3;
 
 /// Folder in which SST files are built. It is inside the store's folder, so that ingestion links the files instead of

@@ -1,4 +1,4 @@
-//! The `SYNCED` file, which records how far the store was synced, so that lost writes are detected.
+//! The `SYNCED` file, which records the last write that was synced to disk, so that recovery can detect lost writes.
 //!
 //! Recovery replays the write-ahead log (WAL) up to the first invalid record. An invalid record may be a harmless torn
 //! write after a power cut. It may also be corruption of synced data, and then stopping there would lose acknowledged
@@ -6,9 +6,9 @@
 //! whose WAL ends before that record refuses to open. The file also holds the length of RocksDB's manifest, whose last
 //! records can be lost in the same way.
 //!
-//! Invariant: the file never claims more than was synced, because it is written after the WAL sync. The file itself is
-//! not synced after each update, so after a power cut it may hold an older position. With an older position the check
-//! may miss a loss, but it never rejects an intact store.
+//! Invariant: the position in the `SYNCED` file is never ahead of the synced WAL, because the file is written after the
+//! WAL sync. The file itself is not synced after each update, so after a power cut it may hold an outdated position.
+//! With an outdated position, the check at startup may miss lost writes, but it never rejects an intact store.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -44,8 +44,8 @@ pub struct Synced {
 }
 
 impl SyncedPositionFile {
-    /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. Fails if RocksDB's
-    /// manifest does not match the length and checksum in the file.
+    /// Opens the `SYNCED` file in `folder`, or creates it if the folder has no database yet. The file records the
+    /// length and checksum of RocksDB's manifest. Fails if the manifest does not match them.
     pub fn open(folder: &Path) -> Result<Self, EngineError> {
         let path = folder.join(FILE_NAME);
         let record = match File::open(&path).and_then(|file| read(&file)) {
@@ -62,7 +62,8 @@ impl SyncedPositionFile {
         let has_database = manifest::has_database(folder).map_err(|error| failed("read", folder, &error))?;
         match record {
             Some(recorded) => {
-                // Check the manifest, unless the first start was interrupted before the database was created.
+                // Check RocksDB's manifest against the `SYNCED` file. Skip the check if the store's first start was
+                // interrupted before it created the database.
                 if has_database || recorded != Synced::default() {
                     manifest::check(folder, &recorded.manifest)?;
                 }
@@ -89,7 +90,8 @@ impl SyncedPositionFile {
         Ok(())
     }
 
-    /// Writes the synced position to the file, if it has changed.
+    /// Writes the positions up to which the WAL and the manifest are durable to the `SYNCED` file, if they have
+    /// changed.
     pub fn record(&mut self, synced: Synced) -> io::Result<()> {
         let synced = Synced { sequence: synced.sequence.max(self.recorded.sequence), ..synced };
         if synced != self.recorded {

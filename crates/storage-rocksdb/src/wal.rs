@@ -9,16 +9,17 @@
 //! segment 6 in WAL-0: [header | ...                       in SST files: segment 9 replaces it
 //! ```
 //!
-//! The current segment keeps growing until the previous segment is flushed to SST files, so writers never wait for a
-//! flush. Only the last two segments can hold unflushed records, and recovery reads only those two. A record's checksum
-//! includes its segment number and record number. Old records in a reused file therefore fail their checksums.
+//! A new segment starts only once the previous segment has been flushed to SST files. Until then the current segment
+//! keeps growing, so writers never wait for a flush. Only the last two segments can hold unflushed records, and
+//! recovery reads only those two. A record's checksum includes its segment number and record number. Old records in a
+//! reused file therefore fail their checksums.
 //!
 //! Records are buffered in memory until a sync. A killed process thus loses unsynced records, as it would in a power
-//! cut. The remaining records are always a prefix of the writes.
+//! cut. The records that survive are always a prefix of those that were written.
 //!
-//! Each record also stores how many records were synced when it was written. Recovery uses this count when it finds a
-//! corrupt record. If a later record shows that the corrupt record had been synced, a torn write cannot be the cause,
-//! and the store is reported as damaged.
+//! Each record also stores how many records had been synced when it was written. Recovery uses this count when it finds
+//! a corrupt record. A crash can tear only unsynced records. So if a later record's count shows that the corrupt record
+//! had been synced, recovery reports the store as damaged.
 
 use std::fs::File;
 use std::io;
@@ -40,11 +41,11 @@ mod record;
 pub const PREFIX: &str = "WAL-";
 const FILES: u64 = 3;
 
-/// When the buffered records exceed this size, the writer writes them to the file without syncing it. If a sync is
-/// running, the records stay in the buffer.
+/// Size of the buffered WAL records above which they are written to the file, without a sync. While a sync is running,
+/// the records stay in the buffer even above this size.
 const MAX_WAITING_BYTES: usize = 4 << 20;
-/// Size to which a larger WAL file is truncated when a new segment reuses the file. A file grows this large only while
-/// flushes lag.
+/// Maximum size that a WAL file keeps when a new segment reuses it; a larger file is truncated to this size. A file
+/// grows this large only while memtable flushes lag behind the writes.
 const MAX_KEPT_BYTES: u64 = 96 << 20;
 /// Maximum size of the buffered records that move into a new segment when the WAL switches segments. Writers are
 /// blocked while the checksums of those records are recomputed for the new segment number. If the buffer is larger, the
@@ -52,7 +53,8 @@ const MAX_KEPT_BYTES: u64 = 96 << 20;
 const MAX_MOVED_BYTES: usize = 32 << 20;
 
 pub struct Wal {
-    /// The WAL files. This lock is taken before `tail`, and is held during disk I/O.
+    /// The WAL files. This lock is held during disk I/O. Code that also needs the `tail` lock must take this lock
+    /// first.
     files: Mutex<Files>,
     /// The end of the log, where records are added. This lock is never held during disk I/O.
     tail: Mutex<Tail>,
@@ -63,12 +65,12 @@ pub struct Wal {
 
 struct Files {
     folder: PathBuf,
-    /// Open files, indexed by segment number modulo the number of files.
+    /// Open WAL files. The files are reused in rotation: segment number `n` is in the file at index `n % FILES`.
     open: [Option<WalFile>; FILES as usize],
     /// Number of records that are in the files, synced or not.
     written: u64,
-    /// A second record buffer. It is swapped with `Tail::waiting`, so that writers can add records while the full
-    /// buffer is written to disk.
+    /// An empty record buffer. Before records are written to disk, it is swapped with the full buffer `Tail::waiting`,
+    /// so that writers can keep adding records during the disk write.
     spare: Vec<u8>,
     /// The sync function. Tests replace it to count or delay syncs.
     sync: fn(&File) -> io::Result<()>,
@@ -91,8 +93,8 @@ pub struct Tail {
 /// The WAL files found when a store opens.
 pub struct WalFiles {
     folder: PathBuf,
-    /// Header and path of the segments that recovery reads: the last segment, and the one before it if that may hold
-    /// unflushed records.
+    /// Header and path of each segment that recovery reads. Recovery reads the last segment, and also the previous
+    /// segment if some of its records may not be in SST files yet.
     segments: Vec<(Header, PathBuf)>,
 }
 
@@ -133,8 +135,9 @@ impl WalFiles {
             if next.is_some_and(|end| end <= flushed) {
                 continue;
             }
-            // Sync the WAL file before replaying it, because a killed process may have left records in it unsynced. The
-            // replayed writes are about to be flushed, and the SST files should not get ahead of the durable WAL.
+            // Sync the WAL file before replaying it, because a killed process may have left unsynced records in it. The
+            // replayed writes are about to be flushed to SST files. Without the sync, a power cut could leave writes in
+            // those files that the WAL has lost.
             let synced = File::open(path).and_then(|file| file.sync_data());
             synced.map_err(|error| failed("sync", &error))?;
             let content = std::fs::read(path).map_err(|error| failed("read", &error))?;
@@ -166,9 +169,10 @@ impl WalFiles {
     }
 
     fn begin_with_sync_function(self, records: u64, sync: fn(&File) -> io::Result<()>) -> Result<Wal, EngineError> {
-        // Skip `FILES` segment numbers. The files are used in rotation, so the new segment still goes into the next
-        // file. After a crash, that file may hold records of segment `last.segment + 1`, without that segment's header.
-        // Record checksums include the segment number, so those stale records are invalid under the higher number.
+        // Skip `FILES` segment numbers. The `FILES` files are used in rotation, so the new segment goes into the same
+        // file as segment `last.segment + 1` would. A crash may have left records of that segment in the file, without
+        // a header. Record checksums include the segment number, so under the higher number those stale records fail
+        // their checksums.
         let segment = self.segments.last().map_or(1, |(last, _)| last.segment + 1 + FILES);
         let header = Header { segment, records, needs_previous: false };
         let open = [const { None }; FILES as usize];
@@ -190,8 +194,8 @@ impl Wal {
         self.tail.lock()
     }
 
-    /// Adds a record to the in-memory buffer and returns the record's number. The record reaches the file with the next
-    /// sync, or earlier.
+    /// Adds a WAL record to the in-memory buffer and returns the record's number. The record is written to the file at
+    /// the next sync, at the latest.
     pub fn add(&self, tail: &mut Tail, batch: &[u8]) -> u64 {
         tail.records += 1;
         let synced = self.synced.load(Ordering::Relaxed);
@@ -235,8 +239,9 @@ impl Wal {
     }
 
     /// Tries to start a new WAL segment, and returns true on success. The new segment begins after the last synced
-    /// record. Returns false if the current segment's file holds records that are not synced yet. The caller must first
-    /// flush all segments before the current one to SST files, because recovery reads only the last two segments.
+    /// record. Returns false if the current segment's file holds records that are not synced yet. Recovery reads only
+    /// the last two segments. So the writes of all segments before the current one must already be flushed to SST
+    /// files.
     pub fn try_start_next_segment(&self) -> bool {
         let files = self.files.lock();
         let mut tail = self.tail.lock();
@@ -263,7 +268,7 @@ impl Wal {
 }
 
 impl Files {
-    /// Writes and syncs the header of a new segment. All earlier records must be flushed.
+    /// Writes and syncs the header of a new WAL segment. The caller must already have flushed all earlier records.
     fn begin(&mut self, header: &Header) -> Result<(), EngineError> {
         self.write(header, HEADER_BLOCK, &[])?;
         self.sync(header.segment)
@@ -291,8 +296,8 @@ impl Files {
         Ok(header.segment)
     }
 
-    /// Writes records to a segment's file. With the segment's first records, also writes the segment's header. No sync
-    /// is needed between the two writes: if only the records reach the disk, recovery ignores them.
+    /// Writes records to a segment's file. If they are the segment's first records, also writes the segment's header.
+    /// No sync is needed between the header and the records: if only the records reach the disk, recovery ignores them.
     fn write(&mut self, header: &Header, position: u64, records: &[u8]) -> Result<(), EngineError> {
         self.with_segment_file(header.segment, "write", |file, _| {
             if position == HEADER_BLOCK {
@@ -307,8 +312,8 @@ impl Files {
         self.with_segment_file(segment, "sync", |file, sync| file.sync_with(sync))
     }
 
-    /// Runs `work` on the segment's file. Once a call has failed, the contents of the WAL files are unknown, so all
-    /// later calls fail too.
+    /// Runs `work` on the segment's file. If one call of this function fails, all later calls fail too, because the
+    /// contents of the WAL files are then unknown.
     fn with_segment_file(
         &mut self,
         segment: u64,

@@ -76,7 +76,8 @@ fn flip_bit_in_active_wal_file(folder: &Path, position: u64) {
     file.write_all_at(&byte, position).unwrap();
 }
 
-/// An open store that has twice written 50 batches and synced them. Tests simulate a power cut during the second sync.
+/// An open store that has written and synced 50 batches, and then written and synced 50 more. Tests simulate a power
+/// cut during the second sync.
 struct Running {
     folder: TempDir,
     engine: RocksEngine,
@@ -102,7 +103,8 @@ impl Running {
         Running { folder, engine, record, synced, written }
     }
 
-    /// Returns a copy of the store as a power cut during the second sync would leave it.
+    /// Returns a copy of the store in the state that a power cut during the test's second sync would leave: the
+    /// `SYNCED` file does not record that sync yet.
     fn copy_after_power_cut(&self) -> TempDir {
         let after = copy(self.folder.path());
         fs::write(after.path().join("SYNCED"), &self.record).unwrap();

@@ -43,7 +43,7 @@ fn open(folder: &Path) -> (Arc<Damage>, Result<RocksEngine, EngineError>) {
     (damage.clone(), RocksEngine::open(folder, options(), damage))
 }
 
-/// Returns the size of each family's SST files.
+/// Returns the total size of the SST files of each column family.
 fn tables(engine: &RocksEngine) -> Vec<u64> {
     engine.stats().families.iter().map(|family| family.table_bytes).collect()
 }
@@ -58,7 +58,7 @@ impl Sample {
         let running = temp_folder_preferring_tmpfs();
         let mut synced = Contents::new();
         // Open, write and close the store twice, as two earlier processes would have. Closing flushes all writes, so
-        // each round leaves SST files.
+        // each iteration leaves SST files.
         for process in 0..2 {
             let engine = open(running.path()).1.unwrap();
             write(&engine, process * 200..process * 200 + 200, &mut synced);
@@ -69,7 +69,7 @@ impl Sample {
         let before = tables(&engine);
         write(&engine, 400..800, &mut synced);
         // The WAL segment is full, so this sync starts a flush. Wait for the new SST files. Then sync again, so that
-        // the manifest length in the `SYNCED` file covers those SST files.
+        // the `SYNCED` file records a manifest length that includes the entries for those SST files.
         engine.sync().unwrap();
         let begun = Instant::now();
         while tables(&engine).iter().zip(&before).any(|(now, before)| now == before) {
@@ -102,7 +102,8 @@ impl Sample {
         let (verdict, engine) = open(copy.path());
         let engine = match engine {
             Ok(engine) => engine,
-            // `open` signals corruption only by its error, so do not expect a report in `verdict`.
+            // Corruption found while opening the store shows only as this error. Unlike corruption found by a later
+            // read, it is not also reported to `verdict`.
             Err(EngineError::Damaged(_)) => return true,
             Err(other) => panic!("{}: {other}", what()),
         };
@@ -285,8 +286,9 @@ fn corrupt_sst_file_is_detected() {
 #[test]
 fn corrupt_wal_never_loses_synced_data_silently() {
     let sample = Sample::new();
-    // Count the detected corruptions per WAL file. The engine may miss corruption in bytes that recovery does not need:
-    // records that are already flushed, and leftovers in a reused file.
+    // Corrupt each WAL file in many ways, and count how many of the corruptions the engine detects. The engine may miss
+    // corruption in bytes that recovery does not need: records that are already flushed, and old records in a reused
+    // file.
     let noticed = sample.files("WAL-").into_iter().map(|file| {
         let length = sample.length(&file);
         let damages = cuts(length, 30).chain(flips(length, 90)).chain([Inflicted::Removed]);
@@ -355,9 +357,9 @@ fn corruption_found_by_compaction_fails_the_next_write() {
         if let Err(refused) = engine.write(batch).and_then(|()| engine.sync()) {
             break refused;
         }
-        // Each flush creates two SST files: one for `State`, and a small one for the WAL record number. The newest file
-        // may still be incomplete, so wait until four exist. Then corrupt the first `State` file, which is the larger
-        // of the first two.
+        // Each flush creates two SST files: one for `State`, and a small one for the WAL record number. Wait until a
+        // second flush has created its files, so that the first two are certainly complete. Then corrupt the first
+        // `State` file, which is the larger of those two.
         if !damaged && let [first, second, _, _, ..] = &files(folder.path(), ".sst")[..] {
             let state = [first, second].map(|name| folder.path().join(name));
             let state = state.iter().max_by_key(|file| file.metadata().unwrap().len()).unwrap();

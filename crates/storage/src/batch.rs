@@ -79,7 +79,8 @@ impl PartialEq for WriteBatch {
 
 impl Eq for WriteBatch {}
 
-/// Minimum value size at which keeping a reference is cheaper than copying.
+/// Minimum size at which the batch keeps a reference to a value instead of copying it. For smaller values, copying is
+/// cheaper.
 const SHARED_VALUE_BYTES: usize = 2 << 10;
 
 /// Size of an encoded operation's header. The header holds the operation's kind, its column family, and the lengths of

@@ -1,12 +1,12 @@
 //! Reports physical corruption of a store to the host that owns the store. Only the first report is passed on.
 //!
 //! If one part of a store is corrupt, any of its data may be wrong, so its replicas must not vote, lead or serve. One
-//! report therefore marks the whole store as damaged, and the host replaces the store. Code that finds corruption only
-//! reports it and returns an error.
+//! report therefore marks the whole store as damaged, and the host replaces the store. The code that finds the
+//! corruption attempts no repair: it reports the corruption and returns an error.
 //!
 //! Only physical damage is reported here, such as a wrong checksum or a missing file. Data that is intact but invalid
-//! is not reported, because every replica has written the same invalid data. Reporting it would make all hosts discard
-//! their stores at once, because of one bug. Invalid data stops only the replica that it belongs to.
+//! is not reported. Such data comes from a bug, and every replica has written the same data, so reporting it would make
+//! all hosts discard their stores at once. Invalid data stops only the replica that it belongs to.
 
 use std::sync::{Arc, OnceLock};
 
@@ -25,7 +25,8 @@ impl Damage {
         Arc::new(Damage { first: OnceLock::new(), on_first: Box::new(on_first) })
     }
 
-    /// Creates a `Damage` without a callback. The caller must poll `reported` to learn of corruption.
+    /// Creates a `Damage` that calls no callback when corruption is reported. The caller must poll `reported` to learn
+    /// of corruption.
     pub fn unattended() -> Arc<Damage> {
         Damage::new(|_| {})
     }

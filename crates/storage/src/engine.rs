@@ -93,15 +93,15 @@ pub trait Engine: EngineView + 'static {
     /// Makes all writes before this call durable, so that they survive a power cut.
     fn sync(&self) -> Result<(), EngineError>;
 
-    /// Starts freeing the disk space of deleted data in the background, unless only little data was deleted. Does not
-    /// block reads or writes.
+    /// Starts freeing the disk space of deleted data in the background. Does nothing if the amount of deleted data is
+    /// small. Does not block reads or writes.
     fn reclaim(&self) -> Result<(), EngineError> {
         Ok(())
     }
 
-    /// Starts collecting the key-value pairs that will atomically replace the contents of `range`. `range.to` must be a
-    /// key that is never stored. The reason is that an engine may treat `range.to` as part of the range when it checks
-    /// for overlaps.
+    /// Starts collecting the key-value pairs that will atomically replace the contents of `range`. The exclusive end
+    /// `range.to` must be a key that is never stored, because an engine may treat it as inclusive when it checks for
+    /// overlapping data.
     fn stage(self: Arc<Self>, family: Family, range: KeyRange) -> Result<Box<dyn Staging>, EngineError>;
 
     /// Returns a snapshot, which later writes do not change. While the snapshot is held, the old data that it reads
@@ -144,7 +144,8 @@ pub struct EngineStats {
 #[derive(Debug, Clone)]
 pub struct FamilyStats {
     pub family: Family,
-    /// Number of puts and deletes. `written_bytes` is the size of their keys and values.
+    /// Number of puts and deletes in this column family. The next field, `written_bytes`, is the total size of their
+    /// keys and values.
     pub operations: u64,
     pub written_bytes: u64,
     /// Size of the family's live SST files.

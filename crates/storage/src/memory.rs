@@ -4,13 +4,13 @@
 //! - the versions that an open snapshot reads
 //! - the versions since the last `sync`, because a crash may roll back to any of them
 //!
-//! One list records, oldest first, which key each batch changed. A crash undoes the changes at the end of that list.
-//! Garbage collection processes the changes at the front. Neither operation has to scan all keys.
+//! A change list records the keys that each batch changed, oldest batch first. A crash undoes the newest changes in the
+//! list, and garbage collection processes the oldest. Neither operation has to scan all keys.
 //!
-//! The *floor* is the oldest batch sequence number that a snapshot or a crash still needs. Invariant: each key has at
-//! most one version at or below the floor, and a key's oldest version is never a deletion.
+//! The *floor* is the sequence number of the oldest batch at which a snapshot reads, or to which a crash can roll back.
+//! Invariant: each key has at most one version at or below the floor, and a key's oldest version is never a deletion.
 //!
-//! A store that is never synced keeps every change.
+//! If a store is never synced, a crash could roll back any change, so the store keeps all old versions.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
@@ -179,7 +179,8 @@ impl Staging for MemoryStaging {
     }
 }
 
-/// Identifies a state of the store by crash count and batch sequence number.
+/// Identifies a state of the store by the number of simulated crashes so far, and the sequence number of the last write
+/// batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct StoreVersion {
     crashes: u64,
@@ -324,14 +325,14 @@ struct Store {
     stats: EngineStats,
 }
 
-/// Records that one batch changed one key.
+/// Records that the write batch with number `sequence` changed one key.
 struct Change {
     sequence: u64,
     family: Family,
     key: Bytes,
 }
 
-/// A key's values, oldest first; `None` is a deletion.
+/// A key's successive values, oldest first, each with the sequence number of its write. `None` is a deletion.
 #[derive(Default)]
 struct Versions(Vec<(u64, Option<Bytes>)>);
 
@@ -462,7 +463,8 @@ impl Store {
     }
 
     fn unpin(&mut self, moment: StoreVersion) {
-        // If the store has crashed since this pin was taken, the crash has already removed the pin.
+        // A pin keeps the old versions that a snapshot needs. A crash removes all pins, so there is nothing to do if
+        // the store has crashed since this pin was taken.
         if moment.crashes != self.crashes {
             return;
         }
@@ -486,8 +488,8 @@ impl Store {
     /// Calls `amend` on the list of values of the key in `change`. Removes the key if the list ends up empty.
     fn amend(&mut self, change: Change, amend: impl FnOnce(&mut Versions)) {
         let family = &mut self.families[change.family as usize];
-        // The key may be gone: it can have several changes, and the `amend` call for another of them may have removed
-        // it.
+        // The key may already be removed. This method is called once per change, and an earlier call for the same key
+        // may have emptied its list of values.
         if let Some(versions) = family.get_mut(&change.key) {
             amend(versions);
             if versions.0.is_empty() {

@@ -18,7 +18,8 @@ impl StagedKeyValidator {
         &self.range
     }
 
-    /// Accepts the next key, or fails if it is out of order or out of range.
+    /// Records `key` as the latest key. Fails if `key` is outside the staged key range, or is not greater than the
+    /// previous key.
     pub fn take(&mut self, key: &[u8]) -> Result<(), EngineError> {
         if key < &self.range.from[..] || key >= &self.range.to[..] {
             return Err(EngineError::Misplaced("a key lies outside the range"));

@@ -63,7 +63,8 @@ async fn run(route: Route, sources: Sources, stop: CancellationToken) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut client = MetricsServiceClient::new(route.channel);
     let mut reached = true;
-    // For each metric source, the OTLP start times of its persistent counters, as sent in the last successful export.
+    // Counters that survive a restart must repeat their OTLP start time in every export. For each metric source, this
+    // list holds the start times of the last successful export.
     let mut taken = Vec::new();
     loop {
         let last = tokio::select! {
@@ -107,9 +108,9 @@ fn reason(status: &Status) -> String {
     cause.map_or_else(|| said.to_owned(), |cause| format!("{said}: {cause}"))
 }
 
-/// Builds the export request from the current metrics of all sources. Also returns the OTLP start times of the counters
-/// that persist across restarts. `taken` holds the start times that the last successful export sent, which this export
-/// repeats.
+/// Builds the export request from the current metrics of all sources. Also returns the OTLP start times of those
+/// counters that persist across restarts. `taken` is that result from the last successful export, so that the counters
+/// keep their start times.
 fn gather(
     sources: &Sources,
     start: SystemTime,
@@ -121,8 +122,8 @@ fn gather(
     let read = |(index, (identity, source)): (usize, &(Identity, Arc<dyn Source>))| {
         let figures = Figures::of(&**source);
         let now = SystemTime::now();
-        // Sources are only ever appended, so `taken[index]` holds this source's start times from the last successful
-        // export.
+        // `taken[index]` holds the start times of this source's counters from the last successful export. The index is
+        // stable, because new sources are only ever appended to the list.
         let persistent = persistent_counter_start_times(&figures, taken.get(index).unwrap_or(&none), now);
         (otlp::metrics(identity, &figures, Times { start, persistent: &persistent, now }), persistent)
     };

@@ -1,7 +1,8 @@
 //! Metrics, traces and logs of hosts and gateways. Wraps OpenTelemetry for the other crates.
 //!
 //! - [`metrics`] is the registry, which defines every metric.
-//! - Components update the counters and histograms in [`instruments`], or report values on request as a [`Source`].
+//! - Components update the counters and histograms in [`instruments`]. A component can also implement [`Source`], to
+//!   report its values when asked.
 //! - [`figures`] holds the current metric values, for both the Prometheus [`page`] and the OTLP export.
 //! - [`trace`] propagates a call's trace context and names its spans.
 //! - [`start()`] starts logs, traces and metrics according to [`settings`].

@@ -14,8 +14,8 @@ pub struct Section {
     pub metrics: &'static [&'static Metric],
 }
 
-/// Defines a section of metrics. Each row has the Rust name, the OpenTelemetry name, and the other fields of
-/// [`Metric`].
+/// Defines a titled group of metrics (a `Section`). Each row of the macro's input defines one metric: its Rust name,
+/// its OpenTelemetry name, and the other fields of [`Metric`].
 macro_rules! section {
     ($section:ident $title:literal: $($id:ident $name:literal $kind:expr, $unit:expr, $labels:expr, $meaning:literal;)*) => {
         $(pub static $id: Metric = Metric {

@@ -8,7 +8,7 @@ use rustix::process::{Resource, getrlimit};
 use crate::figures::{Figure, Figures};
 use crate::metrics;
 
-/// Adds the metric values of this process.
+/// Adds this process's resource metrics, such as CPU time, memory and open files, to `figures`.
 pub fn read(figures: &mut Figures) {
     // Skip any value that cannot be read, so that the other metrics are still reported.
     if let Some(stat) = fs::read_to_string("/proc/self/stat").ok().as_deref().and_then(Stat::parse) {

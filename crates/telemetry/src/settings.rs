@@ -50,7 +50,7 @@ pub enum LogFormat {
     Json,
 }
 
-/// A collector that takes OTLP over gRPC, without encryption.
+/// An OpenTelemetry collector that accepts OTLP over gRPC, without encryption.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Collector {
     pub address: http::Uri,

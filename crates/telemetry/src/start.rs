@@ -160,8 +160,8 @@ fn wanted(filter: &str) -> Result<EnvFilter, ParseError> {
 /// Returns the filter that selects spans for export. The filter passes only Conclave's own spans. Of the spans that
 /// would start a new trace, it passes only the fraction `part`.
 ///
-/// This filter and the log filter must both declare their maximum level. If either did not, `tracing` would evaluate
-/// every log statement of every level.
+/// This filter and the log filter must both declare the most verbose level that they pass. If either did not, `tracing`
+/// would evaluate every log statement of every level.
 fn span_export_filter<S: Subscriber>(part: f64) -> impl Filter<S> {
     let chooser = NewTraceSampler::new(part);
     dynamic_filter_fn(move |metadata, _| match metadata.target() {
@@ -177,8 +177,8 @@ fn span_export_filter<S: Subscriber>(part: f64) -> impl Filter<S> {
     .with_max_level_hint(LevelFilter::INFO)
 }
 
-/// Returns a filter that keeps two things out of the log: the spans that are meant for trace export, and the WebSocket
-/// frames that [`FRAMES`] logs at trace level.
+/// Returns a filter that keeps two things out of the log. One is the spans that are meant for trace export. The other
+/// is the WebSocket frames that the log target [`FRAMES`] prints at trace level.
 fn log_output_filter() -> FilterFn {
     let is_logged = |metadata: &Metadata<'_>| {
         let prints_frames = metadata.target().starts_with(FRAMES) && *metadata.level() == Level::TRACE;

@@ -1,4 +1,5 @@
-//! Chooses the OTLP start times of persistent counters, which keep their value across restarts.
+//! Chooses the start time that an OTLP export reports for each persistent counter (a counter that keeps its value
+//! across restarts).
 //!
 //! OTLP assumes that a counter is 0 at its start time. A persistent counter is not 0 when its process starts. If the
 //! process's start time were used, monitoring systems would show the whole restored value as an increase after each
@@ -16,8 +17,9 @@ use crate::metric::{Kind, LabelValue};
 /// Start time of each series, keyed by metric name and label values.
 pub type StartTimes = BTreeMap<(&'static str, Vec<LabelValue>), SystemTime>;
 
-/// Returns the OTLP start time of each persistent counter in `figures`. `taken` holds the start times of the last
-/// successful export. A series that is in `taken` keeps its start time. Any other series starts at `now`.
+/// Returns the OTLP start time of each series in `figures` whose counter keeps its value across restarts. `taken` holds
+/// the start times of the last successful export. A series that is in `taken` keeps its start time. Any other series
+/// starts at `now`.
 pub fn persistent_counter_start_times(figures: &Figures, taken: &StartTimes, now: SystemTime) -> StartTimes {
     let mut start_times = StartTimes::new();
     for family in figures.families().filter(|family| family.metric.kind == Kind::PersistentCounter) {
@@ -37,7 +39,7 @@ mod tests {
     use super::*;
     use crate::metrics;
 
-    /// Returns the metric values of a host with replicas of these shards.
+    /// Returns sample metric values for a host that has one replica of each of `shards`.
     fn figures(shards: &[u32]) -> Figures {
         let mut figures = Figures::default();
         figures.set(&metrics::REBUILDS, 1);

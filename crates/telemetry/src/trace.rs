@@ -156,8 +156,8 @@ pub fn inject(span: &Span, headers: &mut impl Headers) {
 /// Holds the trace spans of a set of writes while a host processes them. Each write passes three stages, with one span
 /// each: `queue` (waiting to be put into a Raft log entry), `commit` (replication) and `apply`.
 ///
-/// Clones refer to the same writes. The span of the last stage ends when the last clone is dropped. If none of the
-/// writes is traced, a `Passage` is empty and costs nothing.
+/// Clones of a `Passage` refer to the same writes. The span of the last stage ends when the last clone is dropped. If
+/// none of the writes is traced, a `Passage` is empty and costs nothing.
 #[derive(Debug, Clone, Default)]
 pub struct Passage(Option<Arc<Writes>>);
 
@@ -198,8 +198,8 @@ impl FromIterator<Passage> for Passage {
     }
 }
 
-/// The proposed Raft log entries that contain traced writes. The code that applies an entry finds the entry's spans
-/// here.
+/// Tracks the proposed Raft log entries that contain traced writes. The code that applies a log entry looks up the
+/// entry's tracing spans here.
 #[derive(Debug, Default)]
 pub struct Entries {
     /// The payload and the traced writes of each log entry. An entry is identified by the memory address of its
@@ -215,8 +215,8 @@ impl Entries {
         let Some(writes) = &passage.0 else { return };
         enter(writes, "commit");
         let mut entries = self.entries.lock();
-        // Remove the entries whose proposer has given up and dropped their spans. `applying` may never be called for
-        // them, so they would pile up.
+        // Remove the entries whose spans are gone because the proposer gave up on them. `applying` may never be called
+        // for such an entry, so these entries would otherwise pile up.
         entries.retain(|(_, writes)| writes.strong_count() > 0);
         entries.push((payload.clone(), Arc::downgrade(writes)));
         self.count.store(entries.len(), Ordering::Relaxed);

@@ -8,7 +8,7 @@ use http::HeaderMap;
 use tokio::net::TcpListener;
 use tokio::time::{Instant, timeout};
 
-/// Number of traced calls: enough to overflow any span queue.
+/// Number of traced calls: enough to overflow any queue of trace spans that wait for export.
 const CALLS: usize = 20_000;
 /// Time limit of the test. It is shorter than the timeout of one export, so the test fails if anything waits for the
 /// collector.

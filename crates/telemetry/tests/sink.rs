@@ -105,7 +105,8 @@ fn caller(flags: &str) -> BTreeMap<String, String> {
     BTreeMap::from([("traceparent".to_owned(), format!("00-{TRACE}-{CLIENT}-{flags}"))])
 }
 
-/// Simulates the spans of a write that passes through a gateway and a host to a receiver.
+/// Creates the tracing spans of a write that passes through a gateway and a host, and is then delivered to a receiving
+/// client.
 async fn write(client: &BTreeMap<String, String>) {
     let edge = trace::gateway_call_span(SEND, client);
     let mut onward = HeaderMap::new();

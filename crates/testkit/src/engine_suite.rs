@@ -65,7 +65,7 @@ macro_rules! engine_suite {
     };
 }
 
-/// Opens the store of one test.
+/// A function that opens, or reopens, the store that one test uses.
 pub trait OpenStore: Fn() -> Arc<dyn Engine> {}
 
 impl<F: Fn() -> Arc<dyn Engine>> OpenStore for F {}

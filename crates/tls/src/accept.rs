@@ -65,7 +65,7 @@ struct Handshakes<S> {
     connections: S,
     acceptor: Arc<Acceptor>,
     tasks: JoinSet<Option<Accepted>>,
-    /// Handles of the tasks, some of which may have finished.
+    /// Abort handles of the handshake tasks, oldest first. Some of the tasks may have finished.
     oldest_first: VecDeque<AbortHandle>,
 }
 
@@ -109,7 +109,8 @@ struct Acceptor {
 }
 
 impl Acceptor {
-    /// Returns `None` if the client is refused or has closed the connection.
+    /// Accepts a connection, with a TLS handshake if the client starts one. Returns `None` if the client is refused or
+    /// has closed the connection.
     async fn accept(&self, connection: TcpStream) -> Option<Accepted> {
         let from = connection.peer_addr().ok()?;
         let mut first = [0];

@@ -13,7 +13,7 @@ pub struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-/// A certificate for server and client usage, and its private key.
+/// A certificate that is valid for both server and client authentication, and its private key.
 #[derive(Clone)]
 pub struct Issued {
     pub certificate_pem: String,

@@ -16,7 +16,8 @@ pub struct ClientTls {
 
 impl ClientTls {
     /// Loads the CA certificates that the client trusts, or the system's if `ca` is `None`. `cert_and_key` is needed
-    /// only for a gateway that requires client certificates. The gateway decides whether that certificate is valid.
+    /// only for a gateway that requires client certificates. This function leaves it to the gateway to check that the
+    /// client certificate is valid.
     pub fn from_files(ca: Option<&Path>, cert_and_key: Option<(&Path, &Path)>) -> Result<ClientTls, TlsError> {
         let files = Files {
             trust: ca.map_or(Trust::System, |ca| Trust::File(ca.to_owned())),

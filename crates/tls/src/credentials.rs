@@ -53,7 +53,8 @@ pub(crate) enum Requirements {
     Client,
     /// The certificate must be valid at the current time, and must allow use by a server.
     Server,
-    /// The certificate must be valid now, for both client and server use, and for the given `host:port`.
+    /// The certificate must be currently valid, must allow use by both a client and a server, and must match `address`
+    /// (`host:port`).
     Host {
         address: String,
     },

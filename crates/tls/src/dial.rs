@@ -1,9 +1,10 @@
 //! Opens connections and performs the client's side of the TLS handshake.
 //!
-//! In TLS 1.3 the client's handshake ends before the server has checked the client's certificate. A refusal would then
-//! look like a connection that broke during the first request, and the caller could not tell that the server never saw
-//! that request. So if the server asks for a certificate, the dialer sends the fixed first bytes of HTTP/2 itself, and
-//! waits for the server's answer. This costs one round trip for each connection.
+//! In TLS 1.3 the client's handshake ends before the server has checked the client's certificate. A rejected
+//! certificate would therefore look like a connection that broke during the first request. The caller could not tell
+//! that the server never saw that request. So if the server asks for a certificate, the dialer sends the HTTP/2
+//! connection preface itself, and waits for the server's answer before any request is sent. This costs one round trip
+//! for each connection.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -109,8 +110,9 @@ impl ResolvesClientCert for ClientCertificate {
     }
 }
 
-/// A TLS connection on which the dialer may have already sent the HTTP/2 preface. In that case, the stream discards the
-/// preface that the HTTP/2 client writes, so that it is not sent twice.
+/// A TLS connection on which the dialer may have already sent the HTTP/2 preface. The HTTP/2 client later writes a
+/// preface of its own. If the dialer has sent one, the stream discards the client's preface, so that the server gets
+/// only one.
 struct DialedStream {
     stream: TlsStream<BufReader<TcpStream>>,
     bytes_to_skip: usize,

@@ -8,8 +8,8 @@ use crate::{Port, TLS_REQUIRED};
 
 const HANDSHAKE_FAILED: &str = "the TLS handshake failed";
 
-/// True if the error message of a call reports a failed handshake, or plain text on a TLS port. gRPC passes on only the
-/// text of a connection's error, not its type.
+/// True if a call's error message reports a failed TLS handshake, or plain text on a TLS port. This function matches
+/// the text because gRPC does not preserve the type of a connection's error.
 pub fn is_tls_failure(message: &str) -> bool {
     message.contains(HANDSHAKE_FAILED) || message.contains(TLS_REQUIRED)
 }

@@ -33,10 +33,12 @@ pub use node::{NodeFiles, NodeTls, NodeTlsMode, UnknownTlsModeError};
 pub use plain_text::TLS_REQUIRED;
 pub use server::ServerTls;
 
-/// Size of the read buffer below TLS. Without the buffer, rustls makes one system call for every 4 KiB.
+/// Size of the read buffer between the socket and rustls. Without the buffer, rustls makes one system call for every 4
+/// KiB.
 const READ_BUFFER_BYTES: usize = 32 << 10;
 
-/// The two kinds of port that use TLS. The kind decides which flags a message names, and how a refusal is logged.
+/// The two kinds of port that use TLS. The kind decides which command-line flags an error message names, and how a
+/// refused connection is logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Port {
     /// A gateway's port for clients.

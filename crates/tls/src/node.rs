@@ -19,11 +19,11 @@ pub struct NodeFiles {
     pub ca: PathBuf,
 }
 
-/// A step of the move from plain text to TLS. Nodes in adjacent steps can talk to each other, so a cluster takes each
-/// step by a rolling restart.
+/// One step in a cluster's migration from plain text to TLS. Two nodes that are one step apart can still talk to each
+/// other, so a cluster can take each step with a rolling restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeTlsMode {
-    /// Serves TLS and plain text, and dials in plain text.
+    /// Accepts both TLS and plain-text connections, and opens its own connections in plain text.
     Accept,
     /// Serves TLS and plain text, and dials with TLS.
     Prefer,

@@ -23,7 +23,7 @@ pub(crate) async fn refuse(connection: TcpStream, port: Port) {
     let service = service_fn(move |request| ready(Ok::<_, Infallible>(refusal(&request, port))));
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().keep_alive(false);
-    // The connection is refused whether or not the client receives the answer.
+    // Ignore errors: the connection is closed anyway, even if the client does not receive the error response.
     let _ = builder.serve_connection(TokioIo::new(connection), service).await;
 }
 

@@ -13,8 +13,8 @@ use parking_lot::Mutex;
 use crate::TlsError;
 use crate::credentials::{Contents, Credentials, Files};
 
-/// Time between two readings of the files. Changed files take effect once two readings in a row return the same
-/// contents.
+/// Time between two readings of the certificate and key files. Changed files take effect once two readings in a row
+/// return the same contents.
 const READ_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The newest valid credentials. The reloading thread ends soon after this value is dropped.
@@ -47,12 +47,13 @@ impl fmt::Debug for Reloading {
     }
 }
 
-/// Detects changes of the files.
+/// Detects changes to the certificate and key files.
 pub(crate) struct Watcher {
     files: Files,
     in_use: Contents,
     previous_reading: Result<Contents, TlsError>,
-    /// True if the previous reading was reported as invalid, so that one bad change causes one warning.
+    /// True if a warning was already logged for the invalid files in `previous_reading`. Ensures that one bad change of
+    /// the files causes only one warning.
     has_reported: bool,
 }
 
@@ -79,8 +80,9 @@ impl Watcher {
         }
     }
 
-    /// Reads the files once. Returns new credentials if the files have changed and two readings in a row agree. Waiting
-    /// for the second reading skips the moment in which a certificate is already replaced but its key is not.
+    /// Reads the files once. Returns new credentials if the files have changed and this call reads the same contents as
+    /// the previous call. Requiring two equal readings avoids loading the files at a moment when the certificate is
+    /// already replaced but its key is not.
     pub fn check(&mut self) -> Result<Option<Credentials>, TlsError> {
         let reading = self.files.read();
         if reading != self.previous_reading {
@@ -91,8 +93,8 @@ impl Watcher {
         if reading.as_ref() == Ok(&self.in_use) {
             return Ok(None);
         }
-        // Parse invalid files again at each check, even if they have not changed. A certificate whose validity has not
-        // begun yet becomes valid later.
+        // Parse invalid files again at each check, even if they have not changed. The files may have been rejected only
+        // because a certificate was not valid yet.
         match reading.and_then(|contents| Ok((self.files.parse(&contents)?, contents))) {
             Ok((credentials, contents)) => {
                 self.in_use = contents;

@@ -140,7 +140,8 @@ async fn nodes_reach_each_other_if_their_tls_modes_are_at_most_one_step_apart() 
         let tls = NodeTls::for_host(&files, mode, "127.0.0.1:1").unwrap();
         nodes.push((tls.network(), serve(|listener| tls.incoming(listener)).await));
     }
-    // One row per caller and one column per server, both in the order: no TLS, accept, prefer, require.
+    // True if the call must succeed. There is one row per caller and one column per server. Rows and columns are in the
+    // order of the TLS modes: no TLS, `Accept`, `Prefer`, `Require`.
     let expected =
         [[true, true, true, false], [true, true, true, false], [false, true, true, true], [false, true, true, true]];
     for (caller, (network, _)) in nodes.iter().enumerate() {

@@ -1,4 +1,5 @@
-//! Checks that the certificate of a calling node is valid for the address of the node that the caller claims to be.
+//! Checks that a calling node is the node that it claims to be. The caller's certificate must be valid for that node's
+//! address.
 //!
 //! | this host's table | certificate | result |
 //! |---|---|---|
@@ -6,13 +7,14 @@
 //! | lists the node | not valid for it | the other hosts are asked, because the node may have moved |
 //! | does not list the node, or does not exist yet | any | the other hosts are asked |
 //!
-//! A host must ask other hosts because its own cluster table may be old, and table updates arrive over the streams that
-//! are checked here. Without asking, the host would refuse the very leader that could update its table. Accepting
-//! unlisted callers instead would make the check useless, because a caller could claim a random id. The caller is
-//! refused unless another host reports a matching address.
+//! A host must ask other hosts because its own cluster table may be outdated. If it relied on that table alone, it
+//! could refuse the metadata group's leader, and so never receive a newer table. Simply accepting callers that the
+//! table does not list would make the check useless, because a caller could claim a random node id. The caller is
+//! refused unless another host reports an address for which the certificate is valid.
 //!
-//! An unlisted caller is checked only when it sends more than the hello. `conclave doctor` sends only a hello, with a
-//! random id. A plain-text caller has no certificate and is not checked; the listener decides whether to admit it.
+//! A caller that the cluster table does not list is checked only when it sends more than its first handshake message
+//! (the hello). This lets `conclave doctor` connect, which sends only a hello with a random node id. A plain-text
+//! caller has no certificate and is not checked; the listener decides whether to admit it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +26,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::handshake::HandshakeError;
 
-/// Timeout for asking other hosts for a calling node's address. Shorter than that node's timeout for the handshake.
+/// Timeout for asking other hosts for the address of a node that is calling this host. It is shorter than the caller's
+/// handshake timeout, so that the check ends before the caller gives up.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Source of the addresses of the cluster's nodes.
@@ -41,8 +44,8 @@ pub(crate) struct CallerCheck {
     warnings: WarningLimit,
 }
 
-/// A postponed certificate check, for a calling node that was not in this host's cluster table when the node sent its
-/// hello message.
+/// A postponed check of a calling node's certificate. The check could not run during the handshake, because this host's
+/// cluster table did not list the node yet.
 pub(crate) struct PendingCheck {
     check: Arc<CallerCheck>,
     node: NodeUuid,
@@ -54,8 +57,8 @@ impl CallerCheck {
         Arc::new(CallerCheck { directory, warnings: WarningLimit::default() })
     }
 
-    /// Checks the certificate of a caller that claims to be `node`. If the cluster table does not list the node,
-    /// returns the check for running later instead.
+    /// Checks the certificate of a caller that claims to be `node`. If the cluster table does not list the node yet,
+    /// checks nothing and returns a `PendingCheck`, which must be run later.
     pub async fn check_caller_in_handshake(
         self: &Arc<Self>,
         node: NodeUuid,
@@ -115,7 +118,8 @@ mod tests {
             self.listed.map(str::to_owned)
         }
 
-        /// Returns a stream that never ends, as if one host of the cluster never answered.
+        /// Returns a stream of the addresses in `reported`. The stream then stays open forever, as if one host of the
+        /// cluster never answered.
         fn reported_addresses(&self, _: NodeUuid) -> BoxStream<'static, String> {
             stream::iter(self.reported.map(str::to_owned)).chain(stream::pending()).boxed()
         }

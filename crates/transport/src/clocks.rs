@@ -18,8 +18,8 @@ const MAX_READING_AGE: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ClockReading {
     /// The peer's wall clock time when it sent the message. On arrival, this time is already out of date by the network
-    /// delay. It is stored as an absolute time, because an offset from our own wall clock would become wrong if our
-    /// clock jumped.
+    /// delay. The field holds an absolute time and not an offset from this node's wall clock, because a jump of that
+    /// clock would make an offset wrong.
     pub wall: Timestamp,
     /// Time at which this node received the peer's report, on this node's monotonic clock.
     pub heard: Duration,

@@ -100,8 +100,9 @@ impl GrpcTransport {
                 loop {
                     link.serve_until_idle_or_stopped().await;
                     let mut lanes = all.lock();
-                    // Remove the stream to this peer only if it has no calls and no watchers. `with_link` adds both
-                    // while holding the `lanes` lock, so none can be added between this check and the removal.
+                    // Remove the stream to this peer only if no call uses it and no task watches its state. `with_link`
+                    // adds calls and watchers while holding the `lanes` lock, so none can be added between this check
+                    // and the removal.
                     if link.has_no_work_left() {
                         lanes.remove(&key);
                         return;
@@ -148,8 +149,8 @@ impl PeerTransport for GrpcTransport {
             {
                 return;
             }
-            // The watch ended because this node's own transport has stopped. That does not mean that the other node is
-            // gone, so never return.
+            // The watch of the other node ended because this node's own transport has stopped. Returning would wrongly
+            // report that the other node is gone, so never return.
             std::future::pending().await
         })
     }

@@ -1,15 +1,18 @@
-//! The client side of one stream to one node, for one lane (traffic class), with its connection.
+//! The calling side of one stream to another node, together with the stream's connection. Each traffic class (lane) has
+//! its own stream.
 //!
 //! ```text
 //!  unused ──call──► connecting ──► up ──lost──► down ──call, after a pause──► connecting
 //!                        └─────failed──────────►┘
 //! ```
 //! Calls wait only during the first connection attempt. While the stream is down they fail at once, so callers never
-//! wait for a dead node. A stream reconnects only when there are calls for it, or while a caller watches the node.
+//! wait for a dead node. A stream reconnects only when there are calls for it, or while a caller watches for the node's
+//! process to exit.
 //!
-//! A watched node counts as gone if its connection is lost and its address then refuses a new connection. When a
-//! process ends, its operating system immediately closes its connections and refuses new ones. In contrast, a healthy
-//! node accepts the new connection, and an unreachable machine does not answer.
+//! A watched node counts as gone if its connection is lost and its address then refuses a new connection. This shows
+//! that the node's process has ended: the operating system then immediately closes the process's connections and
+//! refuses new ones. In contrast, a healthy node would accept the new connection, and an unreachable machine would not
+//! answer at all.
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -56,8 +59,8 @@ struct LinkState {
     /// Notified whenever a caller sends a call. If the stream is not connected, the stream's task wakes up and
     /// connects.
     wanted: Notify,
-    /// Notifies its receivers each time that the peer's process is found to have ended. While any receiver exists, the
-    /// stream to the peer is kept connected, even without calls.
+    /// Channel that signals each time that the peer's process is found to have ended. While the channel has any
+    /// receiver, the stream to the peer is kept connected, even without calls.
     gone: watch::Sender<()>,
 }
 
@@ -118,7 +121,8 @@ impl Link {
         cancelled.run_until_cancelled(self.serve()).await;
     }
 
-    /// True if the stream's task can end: the transport has stopped, or no call is queued and the node is not watched.
+    /// True if the task that maintains the stream to the peer can end. It can end once the transport has stopped. It
+    /// can also end if no call is queued and no task is watching for the end of the peer's process.
     pub fn has_no_work_left(&self) -> bool {
         self.context.cancelled.is_cancelled() || (self.queue.is_empty() && !self.is_watched())
     }
@@ -170,8 +174,8 @@ impl Link {
 
     async fn open(&self) -> Result<PeerConnection, PeerError> {
         let channel = self.dial().await?;
-        // The channel holds one gRPC message. While that message waits to be sent, new calls queue up and are batched
-        // into the next message.
+        // The outbound queue holds only one gRPC message. While that message waits to be sent, new calls accumulate and
+        // are batched into the next message.
         let (outbound, messages) = mpsc::channel(1);
         let hello = self.context.identity.hello(self.target.node, self.lane);
         let sent = outbound.send(hello_message(hello, self.context.clocks.own())).await;
@@ -208,8 +212,9 @@ impl Link {
             .keep_alive_while_idle(true);
         let connected = options.network.connect(&endpoint).await;
         connected.map_err(|error| {
-            // Report the node as gone only if it refuses a connection shortly after an established one was lost. A
-            // refusal alone proves nothing, because a firewall may always refuse connections in this direction.
+            // Report the node as gone only if it refuses this connection shortly after the previous connection was
+            // lost. A refusal alone proves nothing, because a firewall may refuse all connections from this node to
+            // that one.
             let was_just_connected = self.lost_at.is_some_and(|at| at.elapsed() < options.connect_timeout);
             if was_just_connected && is_connection_refused(&error) {
                 self.state.gone.send_replace(());
@@ -343,7 +348,8 @@ impl Pending {
     }
 
     fn answer(&self, frame: PeerFrame) {
-        // The map may no longer hold the call: calls are removed after their deadline has passed.
+        // The map may no longer hold the call that this frame answers: calls are removed after their deadline has
+        // passed.
         let waiting = self.calls.lock().remove(&frame.request_id);
         if let Some(answer) = waiting {
             let _ = answer.send(answer_from_frame(frame));
@@ -361,7 +367,7 @@ impl Pending {
     }
 }
 
-/// Waits for the answer of a queued call, at most until its deadline.
+/// Waits for the answer of a queued call, for at most the time `deadline`.
 pub(crate) async fn wait(answer: oneshot::Receiver<Answer>, deadline: Duration) -> Answer {
     match tokio::time::timeout_at(Instant::now() + deadline, answer).await {
         Ok(Ok(answer)) => answer,

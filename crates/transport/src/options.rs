@@ -8,8 +8,8 @@ use conclave_network::Network;
 /// a Raft append whose single entry holds the largest unary client request, including all overhead.
 pub const MAX_BODY_BYTES: usize = (4 << 20) + (512 << 10);
 
-/// Maximum size of one gRPC message: the largest call body plus a full batch of small calls. Earlier releases of
-/// Conclave have the same limit.
+/// Maximum size of one gRPC message between nodes. A message may carry several calls, so the limit allows for the
+/// largest call body plus a full batch of small calls. Earlier releases of Conclave have the same limit.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 5 << 20;
 
 #[derive(Debug, Clone)]

@@ -34,7 +34,8 @@ pub fn peer_service(transport: &GrpcTransport, handler: Arc<dyn PeerHandler>) ->
     service(transport, handler, None)
 }
 
-/// Like [`peer_service`], but checks the certificate of each caller that has one against the addresses in `directory`.
+/// Like [`peer_service`], but also checks TLS client certificates. A caller's certificate must be valid for the address
+/// that `directory` has for the calling node.
 pub fn peer_service_checking_certificates(
     transport: &GrpcTransport,
     handler: Arc<dyn PeerHandler>,
@@ -72,7 +73,8 @@ impl PeerService for PeerMux {
         let caller = request.extensions().get::<Caller>().cloned().unwrap_or(Caller::Anonymous);
         let mut inbound = request.into_inner();
         let (peer, lane, pending_check) = self.greet(&mut inbound, caller).await?;
-        // Capacity 1: while one message waits to be sent, frames accumulate for the next.
+        // A capacity of 1 batches the frames: while one gRPC message waits to be sent, new frames accumulate for the
+        // next message.
         let (outbound, messages) = mpsc::channel(1);
         let hello = hello_message(self.context.identity.hello(None, lane), self.context.clocks.own());
         outbound.try_send(Ok(hello)).map_err(|_| Status::internal("a new stream has no room"))?;

@@ -296,8 +296,8 @@ async fn calls_fail_after_the_transport_is_shut_down() {
 async fn node_is_reported_gone_once_its_connection_closes_and_reconnecting_is_refused() {
     let (ann, bob) = pair().await;
     let gone = ann.transport.wait_until_gone(bob.at(Some(BOB)));
-    // `wait_until_gone` opens a connection to Bob without any call. Bob's clock reading arrives in the handshake, so a
-    // reading shows that the connection is open.
+    // Wait until `wait_until_gone` has opened its connection to Bob, which it does without making a call. Bob sends his
+    // clock reading in the handshake, so the connection is open once Ann has that reading.
     until(|| ann.transport.clocks().reading(BOB).is_some()).await;
     bob.stop().await;
     tokio::time::timeout(DEADLINE, gone).await.expect("the node is reported as gone");
@@ -316,8 +316,8 @@ async fn watched_node_is_not_gone_after_a_lost_connection_if_it_accepts_a_new_on
         () = until(|| ann.transport.clocks().reading(BOB).is_some()) => {}
     }
     drop((from_ann, to_bob));
-    // Accept two reconnects. The second one proves that the transport has finished deciding, after the first one,
-    // whether the node is gone.
+    // Accept two reconnects. After the first, the transport decides whether the node is gone. The second shows that
+    // this decision has been made.
     for _ in 0..2 {
         tokio::time::timeout(DEADLINE, relay.accept()).await.expect("the watcher reconnects").unwrap();
     }

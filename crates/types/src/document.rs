@@ -45,7 +45,7 @@ pub struct UpdateClocks {
 /// A Yjs state vector: for each client, the clock up to which a document holds that client's changes.
 pub type Clocks = std::collections::BTreeMap<YjsClient, u64>;
 
-/// Result of comparing an update's clocks with a document's.
+/// Result of comparing an update's Yjs clocks with a document's state vector.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fit {
     /// The update adds or deletes something and can be applied.
@@ -60,8 +60,8 @@ pub enum Fit {
 }
 
 impl UpdateClocks {
-    /// Compares the update with a document. `clock` returns the document's clock for a client, or 0 for an unknown
-    /// client.
+    /// Compares the update's Yjs clocks with a document's, to decide whether the update can be applied and adds
+    /// anything. `clock` returns the document's clock for a client, or 0 for an unknown client.
     pub fn fit<E>(&self, mut clock: impl FnMut(YjsClient) -> Result<u64, E>) -> Result<Fit, E> {
         let mut new = self.deletes;
         for added in &self.added {

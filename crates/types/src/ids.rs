@@ -12,7 +12,7 @@ pub struct Slot(pub u16);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ShardId(pub u16);
 
-/// A Raft group: 0 is the metadata group, shard k is group k + 1.
+/// Identifies a Raft group. Group 0 is the metadata group, and group k + 1 replicates shard k.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u16);
 
@@ -33,7 +33,7 @@ impl ShardId {
     }
 }
 
-/// Identifies one node's replica of one Raft group. The metadata group assigns each id once, because reusing an id
+/// Identifies one node's replica of one Raft group. The metadata group never assigns an id twice, because reusing an id
 /// could cause a split brain.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ReplicaId(pub u64);
@@ -63,8 +63,8 @@ pub struct RoomUid {
     pub number: RoomNumber,
 }
 
-/// Numbers the successive gRPC streams of a session. Each new stream gets the next number when the host accepts it.
-/// Once a new stream is accepted, the host rejects frames from the session's older streams.
+/// Serial number of one of the successive gRPC streams that carry a session. Each new stream gets the next number when
+/// the host accepts it. From then on, the host rejects frames from the session's older streams.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AttachmentNumber(pub u64);
 

@@ -10,7 +10,7 @@ use std::fmt;
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of version 0.1.0.
+    /// The feature level of Conclave 0.1.0.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// The highest feature level that this build supports. This level has not been released yet, so new features may
     /// still be added to it.

@@ -7,8 +7,8 @@ pub const SLOTS: u16 = 16_384;
 pub const MAX_SHARDS: u16 = 4_096;
 /// Maximum size of one session frame: the largest document update plus room for the frame's other fields.
 ///
-/// The frame must fit into a log entry together with up to [`MAX_BATCH_BYTES`] of other commands. Hosts accept at most
-/// 4 MiB of log entries from each other at once.
+/// This limit cannot grow freely. A log entry may hold such a frame plus up to [`MAX_BATCH_BYTES`] of other commands,
+/// and a host accepts at most 4 MiB of log entries from another host at once.
 pub const MAX_FRAME_BYTES: usize = MAX_UPDATE_BYTES + (64 << 10);
 /// Maximum size of one unary request.
 pub const MAX_UNARY_BYTES: usize = 4 << 20;
@@ -38,17 +38,19 @@ pub const DEFAULT_LEASE_MS: u64 = 30_000;
 pub const LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=12 * 60 * 60 * 1_000;
 /// Longest wait of one receive.
 pub const MAX_RECEIVE_WAIT_MS: u64 = 60_000;
-/// Default and allowed range for the maximum number of unacknowledged deliveries in one queue. The number must be
-/// limited, because finding expired leases takes a scan of all unacknowledged deliveries.
+/// Default and allowed range for the maximum number of unacknowledged deliveries in one queue. The limit is needed
+/// because a queue scans all its unacknowledged deliveries to find the expired leases.
 pub const DEFAULT_MAX_IN_FLIGHT: u32 = 1_000;
 pub const MAX_IN_FLIGHT_RANGE: std::ops::RangeInclusive<u32> = 1..=10_000;
 /// Default and maximum for the number of deliveries after which an item is dead-lettered.
 pub const DEFAULT_MAX_ATTEMPTS: u32 = 10;
 pub const MAX_MAX_ATTEMPTS: u32 = 1_000;
-/// Default and highest allowed value of the queue setting `max_backoff`, which caps the delay after a failed delivery.
+/// Default of the queue setting `max_backoff`, which caps the delay after a failed delivery. `MAX_BACKOFF_MS` is the
+/// highest allowed value.
 pub const DEFAULT_MAX_BACKOFF_MS: u64 = 60_000;
 pub const MAX_BACKOFF_MS: u64 = 12 * 60 * 60 * 1_000;
-/// Default and maximum for the time that a queue remembers message ids for deduplication.
+/// Default time for which a queue remembers message ids for deduplication. `MAX_DEDUPLICATION_WINDOW_MS` is the highest
+/// allowed value.
 pub const DEFAULT_DEDUPLICATION_WINDOW_MS: u64 = 5 * 60 * 1_000;
 pub const MAX_DEDUPLICATION_WINDOW_MS: u64 = 7 * 24 * 60 * 60 * 1_000;
 /// Default and maximum for a queue's limit on its number of items.
@@ -70,8 +72,8 @@ pub const MAX_PURGE_ITEMS: u32 = 1_000;
 /// Default and maximum page size of list calls.
 pub const DEFAULT_PAGE_SIZE: u32 = 100;
 pub const MAX_PAGE_SIZE: u32 = 1_000;
-/// Maximum total size of the resources on one page. gRPC clients accept 4 MiB messages by default, of which 64 KiB are
-/// reserved for the rest of the message.
+/// Maximum total size of the resources on one page of a list response. By default, gRPC clients accept messages of up
+/// to 4 MiB. This limit leaves 64 KiB of that for the response's other fields.
 pub const MAX_PAGE_BYTES: usize = MAX_UNARY_BYTES - (64 << 10);
 /// Maximum number of entries in a room's metadata or annotations, and maximum size of each key and value.
 pub const MAX_LABELS: usize = 64;
@@ -83,8 +85,8 @@ pub const MAX_BATCH_BYTES: usize = 256 << 10;
 /// Maximum size of one document update. The limit is large because a pasted image is a single Yjs value, which cannot
 /// be split across updates.
 ///
-/// An update must fit into 4 MiB. gRPC clients accept messages up to that size, and hosts of all versions accept Raft
-/// entries up to that size. Earlier versions of Conclave reject a client's update if it exceeds 512 KiB.
+/// This limit must stay below 4 MiB, the size up to which gRPC clients accept messages and hosts of all versions accept
+/// Raft entries. Earlier versions of Conclave had a lower limit for a client's update: 512 KiB.
 pub const MAX_UPDATE_BYTES: usize = 3 << 20;
 /// Size into which updates are split where possible, to avoid large log entries and slow transfers.
 pub const UPDATE_PART_BYTES: usize = 512 << 10;
@@ -93,8 +95,8 @@ pub const MAX_DOCUMENT_BYTES: u64 = 32 << 20;
 /// Time for which a room remembers a deleted or renamed document, in order to recognise updates from clients that still
 /// have the old document. The time must be long, because a laptop may wake from a long sleep and push its old copy.
 pub const FORMER_DOCUMENT_MS: u64 = 90 * 24 * 60 * 60 * 1_000;
-/// Maximum size of a document's JSON in one response. gRPC clients accept 4 MiB messages by default, of which 64 KiB
-/// are reserved for the rest of the message.
+/// Maximum size of a document's JSON in one response. The limit is 64 KiB below the 4 MiB that gRPC clients accept by
+/// default, to leave space for the response's other fields.
 pub const MAX_JSON_BYTES: usize = MAX_UNARY_BYTES - (64 << 10);
 /// Maximum number of documents in a room. Each document needs a metadata record in storage.
 pub const MAX_DOCUMENTS_PER_ROOM: u32 = 10_000;
@@ -109,7 +111,7 @@ pub const MAX_AUTOMATIC_VERSIONS: usize = 200;
 pub const MAX_VERSIONS_BYTES: u64 = 1 << 30;
 /// Maximum length of a document version's label.
 pub const MAX_VERSION_LABEL_BYTES: usize = 256;
-/// Maximum number of Yjs clients in one update, and maximum nesting depth of its values.
+/// Limits on one update: the number of Yjs clients in it, and (next constant) the nesting depth of its values.
 pub const MAX_UPDATE_CLIENTS: usize = 10_000;
 pub const MAX_UPDATE_NESTING: usize = 64;
 /// Maximum size of one awareness payload: enough for a name, colour, selection and a 128 by 128 pixel avatar as a data
@@ -124,7 +126,8 @@ pub const MAX_MESSAGE_BYTES: usize = 256 << 10;
 pub const MAX_MESSAGE_TYPE_BYTES: usize = 128;
 /// Maximum number of named recipients of one ephemeral message.
 pub const MAX_RECEIVERS: usize = 100;
-/// Default and allowed range for the number of messages and bytes that a room's log retains.
+/// This constant and the next three limit how much a room's message log retains: the default and the allowed range, for
+/// the number of messages and for their total bytes.
 pub const DEFAULT_MAX_MESSAGES: u64 = 1_000_000;
 pub const MAX_MESSAGES_RANGE: std::ops::RangeInclusive<u64> = 1..=10_000_000;
 pub const DEFAULT_MAX_LOG_BYTES: u64 = 256 << 20;
@@ -136,10 +139,11 @@ pub const LOG_AGE_RANGE_MS: std::ops::RangeInclusive<u64> = 60_000..=3_650 * 24 
 pub const MAX_DOCUMENT_CHANGES: u64 = 10_000;
 /// Maximum number of participants attached to a room at once.
 pub const MAX_PARTICIPANTS: usize = 1_000;
-/// Maximum length of a participant's role, and maximum total size of its attributes.
+/// Size limits for a participant: `MAX_ROLE_BYTES` for its role, and `MAX_ATTRIBUTES_BYTES` for all its attributes
+/// together.
 pub const MAX_ROLE_BYTES: usize = 63;
 pub const MAX_ATTRIBUTES_BYTES: usize = 4 << 10;
-/// Default and allowed range for a participant's presence lease.
+/// Default duration of a participant's presence lease. The next constant is the allowed range.
 pub const DEFAULT_PRESENCE_LEASE_MS: u64 = 30_000;
 pub const PRESENCE_LEASE_RANGE_MS: std::ops::RangeInclusive<u64> = 5_000..=5 * 60 * 1_000;
 /// Maximum number of subscriptions in one session.
@@ -149,13 +153,15 @@ pub const MAX_COMMIT_WRITES: usize = 128;
 pub const MAX_COMMIT_CONDITIONS: usize = 128;
 /// Maximum encoded size of a commit request. All events of a commit must fit into one message to a subscriber.
 pub const MAX_COMMIT_BYTES: usize = 512 << 10;
-/// Maximum number of records that a commit touches. Each condition, each sent item, each acknowledged or nacked delivery
-/// and each other write counts as one record. No other command of the shard runs while a commit is applied.
+/// Maximum number of records that a commit touches. Each condition, each sent item, each acknowledged or nacked
+/// delivery and each other write counts as one record. The limit is needed because all other commands of the shard wait
+/// while a commit is applied.
 pub const MAX_COMMIT_RECORDS: usize = 1_024;
-/// Maximum number of deliveries that one commit nacks. A nack can dead-letter an item, which copies the item's body.
+/// Maximum number of deliveries that one commit nacks. Nacks have their own limit because they can be expensive: a nack
+/// that dead-letters an item copies the item's body.
 pub const MAX_COMMIT_NACKS: usize = MAX_BATCH_ITEMS;
-/// Number of recent commits whose first and last revision a room keeps. Subscribers that catch up get each of these
-/// commits in one batch.
+/// Number of recent commits for which a room stores the first and the last revision. A subscriber that catches up from
+/// storage gets all events of such a commit in one batch.
 pub const MAX_STORED_COMMITS: u64 = DEFAULT_MAX_MESSAGES;
 /// Maximum size of one value in a room's key-value state.
 pub const MAX_ENTRY_BYTES: usize = 256 << 10;
@@ -164,8 +170,8 @@ pub const ENTRY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=366 * 24 * 60 
 /// Default and allowed range for the maximum number of entries in a room's key-value state.
 pub const DEFAULT_MAX_ENTRIES: u64 = 100_000;
 pub const MAX_ENTRIES_RANGE: std::ops::RangeInclusive<u64> = 1..=10_000_000;
-/// Default and allowed range for the number of recent changes to its key-value state that a room keeps. Checking a
-/// write's `UnchangedPrefix` condition may require reading all the kept changes.
+/// Number of recent key-value changes that a room keeps: the default, and the allowed range. The range is limited
+/// because checking a write's `UnchangedPrefix` condition may read all of these changes.
 pub const DEFAULT_MAX_CHANGES: u64 = 10_000;
 pub const MAX_CHANGES_RANGE: std::ops::RangeInclusive<u64> = 1..=100_000;
 /// Default size limits for a room's key-value state: one for all current entries, and one for the history of recent
@@ -177,8 +183,8 @@ pub const STATE_BYTES_RANGE: std::ops::RangeInclusive<u64> = 1 << 20..=16 << 30;
 pub const MAX_SECRET_BYTES: usize = 64 << 10;
 /// Maximum number of secrets in a room. They are listed in one response.
 pub const MAX_SECRETS: usize = 1_000;
-/// Maximum number of room keys and open invites in a room. Creating a key reads one small record for every existing key
-/// and invite.
+/// Maximum total number of room keys and open invites in a room. The limit also bounds the cost of creating a key,
+/// which reads one small record for every existing key and invite.
 pub const MAX_ROOM_KEYS: usize = 1_000;
 /// Allowed range for the lifetime of a room key that expires.
 pub const ROOM_KEY_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 1..=3_653 * 24 * 60 * 60 * 1_000;
@@ -191,11 +197,12 @@ pub const MAX_ROOM_KEY_LOOKUPS: usize = 512;
 pub const MAX_PROJECTS: usize = 10_000;
 /// Maximum number of API keys per project, not counting keys that were revoked or have expired.
 pub const MAX_API_KEYS: usize = 100;
-/// Maximum number of a project's revoked tokens, and of its revoked participants.
+/// Limits per project: `MAX_REVOKED_TOKENS` for its revoked tokens, and `MAX_REVOKED_PARTICIPANTS` for its revoked
+/// participants.
 pub const MAX_REVOKED_TOKENS: usize = 2_000;
 pub const MAX_REVOKED_PARTICIPANTS: usize = 2_000;
 /// Maximum number of a project's identity providers.
 pub const MAX_IDENTITY_PROVIDERS: usize = 8;
-/// Maximum encoded size of all projects with their keys, revocations and identity providers. They are part of the
-/// cluster table, which hosts send to gateways in one message.
+/// Maximum encoded size of all projects with their keys, revocations and identity providers. The limit exists because
+/// this data is part of the cluster table, which hosts send to gateways in one message.
 pub const MAX_ACCESS_BYTES: usize = 2 << 20;

@@ -6,8 +6,8 @@
 //!                                  └─ enough happened? ──► Verdict::Ok or Verdict::NotEnoughEvidence
 //! ```
 //!
-//! An operation with an unknown outcome may have taken effect at any time after its invocation, or never; every check
-//! allows both. The invariants are named as in `docs/guarantees.md`.
+//! An operation with an unknown outcome may have taken effect at any time after its invocation, or never. Every check
+//! allows for both possibilities. The invariants have the same names as in `docs/guarantees.md`.
 
 mod acknowledged;
 #[cfg(test)]
@@ -118,7 +118,8 @@ pub fn verify_history(history: &History, demand: &Demand) -> Verdict {
     if missing.is_empty() { Verdict::Ok(tally) } else { Verdict::NotEnoughEvidence(tally, missing) }
 }
 
-/// Returns the invariant violations in a history, without checking for minimum activity.
+/// Returns the invariant violations in a history. Does not check that the run had enough operations and faults to be
+/// meaningful.
 pub fn violations(history: &History) -> Vec<Violation> {
     let mut violations = Vec::new();
     for (invariant, check) in INVARIANTS {
@@ -160,7 +161,7 @@ impl fmt::Display for Violation {
     }
 }
 
-/// Formats a value for a violation message.
+/// Formats a written value for the message that reports a violated invariant.
 fn named(value: Option<Value>) -> String {
     value.map_or_else(|| "bytes that nobody wrote".to_owned(), |value| value.to_string())
 }

@@ -1,5 +1,5 @@
-//! The history of a run: operations and their outcomes, messages that log subscribers received, faults, and each room's
-//! final state.
+//! The record of a test run: the operations and their outcomes, the messages that subscribers of each room's message
+//! log received, the injected faults, and each room's final state.
 //!
 //! Times are microseconds since the start of the run, on one monotonic clock. A history is saved as the serde JSON of
 //! these types (see `tests/README.md`), so that other tools can check it too.
@@ -96,8 +96,8 @@ pub enum Call {
         queue: u16,
         deliveries: Vec<Delivery>,
     },
-    /// Nacks or rejects deliveries. The reply is recorded as `Answer::Acked`, in which `AckResult::Acked` means that
-    /// the nack succeeded.
+    /// Nacks or rejects deliveries. The reply is recorded with the same types as the reply to an ack (`Answer::Acked`).
+    /// For a nack, `AckResult::Acked` therefore means that the nack succeeded.
     Nack {
         queue: u16,
         deliveries: Vec<Delivery>,
@@ -148,7 +148,8 @@ pub enum Outcome {
     Ok { revision: u64, answer: Answer },
     /// The operation was rejected and certainly had no effect.
     Refused { reason: String },
-    /// A write of an entry had no effect, because the entry had this revision; 0 means that it was absent.
+    /// A conditional write of a key-value entry had no effect, because its condition did not hold. `entry_revision` is
+    /// the entry's actual revision, or 0 if the entry was absent.
     ConditionFailed { entry_revision: u64 },
     /// The operation may have taken effect: it timed out, the stream was lost, or the cluster reported an unknown
     /// outcome.
@@ -162,7 +163,8 @@ pub enum Answer {
     Done,
     Sent {
         first_item: u64,
-        /// Positions in the send of the items that the queue dropped because it had already seen their message id.
+        /// Indexes, within the send request, of the items that the queue dropped because it had already seen their
+        /// message id.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         duplicates: Vec<u32>,
     },
@@ -180,7 +182,7 @@ pub enum Answer {
     Holds {
         values: Values,
     },
-    /// An entry's value after an addition.
+    /// The value of a key-value entry after a number was added to it.
     Added {
         sum: i64,
     },
@@ -317,8 +319,8 @@ impl Operation {
         matches!(self.outcome, Outcome::Unknown { .. })
     }
 
-    /// Returns true if the operation certainly created a new revision. Always false for a receive: if the first reply
-    /// was lost, the server may repeat that reply with its old revision.
+    /// Returns true if the operation certainly created a new revision. Always false for a queue receive, whose reply
+    /// may be the repetition of a lost earlier reply and then carries an old revision.
     pub fn certainly_created_revision(&self) -> bool {
         match (&self.call, self.answer()) {
             (Call::Post { again, .. }, Some(_)) => !again,

@@ -1,5 +1,5 @@
-//! The workload of every fault test: writers, consumers, editors, readers, log subscribers and users of key-value
-//! state in several rooms, and users of commits in one more room.
+//! The workload that every fault test runs. Several rooms each get clients that write, consume queue items, edit
+//! documents, read, subscribe to messages and use key-value state. One more room gets the clients that send commits.
 //!
 //! Each of these clients is an *actor*: a task that a timer wakes at a fixed interval. One wake-up is called a *turn*.
 //! On each turn the actor makes one request or a small burst of requests, and records the outcome. A request without a
@@ -7,8 +7,8 @@
 //! continues. [`Workload::finish`] stops the actors, reads all data back, and returns the history for
 //! [`crate::checks::verify_history`].
 //!
-//! Once the history holds [`MAX_OPERATIONS`] operations, the actors stop making requests, and the test continues
-//! without load.
+//! Once the history holds [`MAX_OPERATIONS`] operations, the workload's clients stop making requests, and the test
+//! continues without load.
 
 mod actor;
 mod batch;
@@ -49,17 +49,17 @@ use batch::Sizes;
 use listeners::Copy;
 pub use recorder::{Begun, Faults, Recorder};
 
-/// Maximum number of operations per run. This many operations take about 100 MiB of history. A 20-minute run stays
-/// several times below the limit.
+/// Maximum number of operations per run. Recording this many operations takes about 100 MiB. A 20-minute run uses only
+/// a fraction of the limit.
 pub const MAX_OPERATIONS: usize = 500_000;
 /// Number of documents in each room.
 pub const DOCUMENTS: u16 = 2;
-/// Number of tasks that run the less frequent operations, such as creating and deleting rooms. `RARE_ROOM` is a room
-/// for these tasks that is never deleted.
+/// Number of tasks that run the less frequent operations, such as creating and deleting rooms. `RARE_ROOM` names a room
+/// that these tasks use and never delete.
 const RARE_CALLERS: usize = 2;
 const RARE_ROOM: &str = "errands";
-/// Number of sends per thousand that include large items. At this share, large items make up several times as many
-/// bytes as small ones.
+/// Number of sends per thousand that include large items. With this value, the large items total several times as many
+/// bytes as the small ones.
 const LARGE_SENDS: usize = 50;
 /// Time limit for all actors to stop. It is long enough for an operation in progress to time out first.
 const STOP_WITHIN: Duration = Duration::from_secs(30);
@@ -70,7 +70,7 @@ pub struct Load {
     /// Names of the rooms to create. Use enough to cover several shards.
     pub rooms: Vec<String>,
     pub seed: u64,
-    /// Interval between two actions of an actor.
+    /// Interval between two actions of one actor (a client task of the workload).
     pub pace: Duration,
     /// Number of sends per thousand that include large items, of 1 to 256 KiB.
     pub large_sends: usize,
@@ -188,7 +188,8 @@ impl Workload {
         Ok(history)
     }
 
-    /// Stops all actors. Returns the log subscribers' transcripts and the document copies.
+    /// Stops all workload tasks (actors). Returns what each subscriber of a message log received, and the clients'
+    /// copies of the documents.
     async fn stop_actors(&mut self) -> Result<(Vec<Transcript>, Vec<Copy>)> {
         self.stop.send_replace(true);
         let stopped = async {
@@ -207,7 +208,7 @@ impl Workload {
         tokio::time::timeout(STOP_WITHIN, stopped).await.context("the load did not end")?
     }
 
-    /// Starts the actors of one room.
+    /// Starts the simulated clients (actors) of one room.
     fn people(&mut self, room: usize, stopped: &watch::Receiver<bool>) {
         let actor = |workload: &Workload| workload.actor(room, stopped);
         let people = [actor(self), actor(self), actor(self), actor(self), actor(self), actor(self), actor(self)];

@@ -64,7 +64,8 @@ pub fn news(update: Update, assembly: &mut Assembly) -> Result<News> {
     }
 }
 
-/// Extracts the root text from a document's JSON. Returns an empty string for a document that has no root yet.
+/// Extracts the content of the root text `ROOT` from a document's JSON. Returns an empty string if the document is
+/// still empty.
 pub fn root_text_from_json(json: &str) -> Result<String> {
     let described: serde_json::Value = serde_json::from_str(json)?;
     match described.get(ROOT) {

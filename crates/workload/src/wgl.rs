@@ -1,9 +1,9 @@
 //! A linearizability checker for one object: Wing and Gong's search, with Lowe's memoisation of visited configurations.
 //!
 //! This checker ignores the revisions that the server reports, so it is independent of the revision-based checks. An
-//! operation with an unknown outcome may be ordered anywhere after its invocation, including last. The search can take
-//! time exponential in the number of concurrent operations, so [`MAX_CHECKED_OPERATIONS`] and [`MAX_CONFIGURATIONS`]
-//! bound it. If the search exceeds its limit, the result is `Order::TooHard`, not success.
+//! operation with an unknown outcome may take effect at any time after its invocation, even after all other operations.
+//! The search can take time exponential in the number of concurrent operations, so [`MAX_CHECKED_OPERATIONS`] and
+//! [`MAX_CONFIGURATIONS`] bound it. If the search exceeds its limit, the result is `Order::TooHard`, not success.
 
 use std::collections::HashSet;
 use std::hash::Hash;
@@ -11,8 +11,9 @@ use std::hash::Hash;
 /// Maximum number of operations checked per object. A longer history is truncated to this length, and the truncated
 /// history must be linearizable by itself.
 pub const MAX_CHECKED_OPERATIONS: usize = 400;
-/// Maximum number of configurations (a set of ordered operations and the resulting state) to explore. Beyond it, the
-/// history is reported as too hard to check.
+/// Maximum number of configurations that the linearizability search explores. A configuration is a set of operations
+/// that are already linearized, together with the resulting state. Beyond this limit, the history is reported as too
+/// hard to check.
 pub const MAX_CONFIGURATIONS: usize = 400_000;
 
 /// The sequential model of an object; each value is one state.
@@ -42,7 +43,7 @@ pub enum Order {
     TooHard,
 }
 
-/// The invocation or the return of an operation that has not been ordered yet.
+/// The invocation or the return of an operation that the search has not yet placed in the linear order.
 #[derive(Clone, Copy)]
 struct Event {
     operation: usize,
@@ -61,7 +62,8 @@ impl Events {
             times.push((timed.invoked, false, operation));
             times.push((timed.returned.unwrap_or(u64::MAX), true, operation));
         }
-        // At equal times invocations sort before returns, so such operations count as concurrent.
+        // If one operation is invoked at the same time as another returns, the invocation sorts first. The two
+        // operations then count as concurrent.
         times.sort_unstable();
         let head = Event { operation: usize::MAX, is_return: false, before: 0, after: 1 };
         let mut events = vec![head];
@@ -114,8 +116,8 @@ pub fn order<M: Model>(initial: M, history: &[Timed<M::Operation>]) -> Order {
     while known_ordered < known {
         let Some(event) = events.get(place) else { return Order::None { ordered: most } };
         if event.is_return {
-            // An operation must be ordered before it returns, but the search has reached the return of an unordered
-            // operation. An earlier choice was therefore wrong: undo the last choice.
+            // The search has reached the return of an operation that it has not yet placed in the linear order. An
+            // operation must take effect before it returns, so an earlier choice was wrong. Undo the last choice.
             let Some((call, before)) = stack.pop() else { return Order::None { ordered: most } };
             let operation = events.0[call].operation;
             state = before;
@@ -221,8 +223,8 @@ mod tests {
 
     #[test]
     fn search_that_exceeds_its_state_limit_reports_the_history_as_too_hard() {
-        // No write stores 99, so the search would have to try all orders of the 40 concurrent writes to reject the
-        // read.
+        // The read returns 99, which no write stores. To prove the read wrong, the search would have to try all orders
+        // of the 40 concurrent writes.
         let mut history: Vec<(u64, u64, Do)> = (0..40).map(|at| (at, 1_000, Do::Set(at as u32 + 1))).collect();
         history.push((500, 900, Do::Read(99)));
         assert_eq!(linearize_register_history(&history), Order::TooHard);

@@ -43,8 +43,8 @@ pub fn run(mut command: Command, limit: Duration, on_line: impl FnMut(&str)) -> 
     supervise(command, limit, on_line)
 }
 
-/// Like [`run`], but also kills the process and its descendants if this process ends for any reason. Stderr is passed
-/// to `on_line` too.
+/// Like [`run`], but also kills the child process and its descendants if the current process ends for any reason. The
+/// child's stderr is passed to `on_line` too.
 pub fn run_with_watchdog(command: &Command, limit: Duration, on_line: impl FnMut(&str)) -> Result<End> {
     supervise(leash::leashed(command), limit, on_line)
 }
@@ -53,8 +53,8 @@ pub fn run_with_watchdog(command: &Command, limit: Duration, on_line: impl FnMut
 fn supervise(mut command: Command, limit: Duration, mut on_line: impl FnMut(&str)) -> Result<End> {
     let name = command.get_program().display().to_string();
     let mut child = command.stdout(Stdio::piped()).spawn().with_context(|| format!("cannot start {name}"))?;
-    // Keep the child's stdin open until this function returns. If the child is the watchdog (see `leash`), closing its
-    // stdin makes it kill the program that it supervises.
+    // Keep the child's stdin open until this function returns. The child may be a watchdog process (see `leash`), which
+    // kills the supervised program as soon as stdin is closed.
     let _input = child.stdin.take();
     let id = child.id();
     let output = child.stdout.take().context("the process has no standard output")?;
@@ -107,8 +107,8 @@ fn kill_tree(root: u32) {
 pub fn kill_own_group() {
     let own = std::process::id();
     let group = format!("-{own}");
-    // The order matters. This process is killed first, so that it does not report the exits of its descendants. The
-    // process group is killed last, because the `kill` command itself runs in that group.
+    // The `kill` command signals its targets in order. This process comes first, so that it does not report the exits
+    // of its descendants. The process group comes last, because the `kill` command itself runs in that group.
     kill(tree(own).iter().map(u32::to_string).chain([group]));
 }
 
@@ -132,7 +132,8 @@ fn kill(ids: impl Iterator<Item = String>) {
     }
 }
 
-/// Returns each process id with its parent's id. Without `/proc` the list is empty, so descendants are not killed.
+/// Returns the id of each process together with its parent's id. On a system without `/proc` the list is empty, so the
+/// caller finds no descendants to kill.
 fn process_parent_pairs() -> Vec<(u32, u32)> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());

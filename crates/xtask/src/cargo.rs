@@ -5,8 +5,8 @@
 //! because they compile no C++:
 //!
 //! - The simulation has its own settings ([`Cargo::simulation`]).
-//! - The benchmark against other systems has its own package selection ([`Cargo::build_comparison_benchmark`]).
-//! - `package-mesh` selects one package, and may build for another platform ([`crate::pack_mesh`]).
+//! - The benchmark against other systems builds a different set of packages ([`Cargo::build_comparison_benchmark`]).
+//! - `package-mesh` builds a single package, possibly for another platform ([`crate::pack_mesh`]).
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ pub const SELECTION: [&str; 6] = ["--release", "--workspace", "--exclude", SIMUL
 
 /// The simulation package, which is built separately.
 pub const SIMULATION: &str = "conclave-simulation";
-/// The package for benchmarks against other systems, which is built only for them.
+/// The package that benchmarks Conclave against other systems. It is built only when those benchmarks run.
 pub const COMPARISON: &str = "conclave-bench-compare";
 /// The package of the test suites that start the `conclave` binary.
 pub const SUITES: &str = "conclave-tests";
@@ -39,7 +39,7 @@ pub const SUITES: &str = "conclave-tests";
 /// that the simulation can replace.
 const SIMULATION_FLAGS: &str = "--cfg tokio_unstable --cfg getrandom_backend=\"linux_getrandom\"";
 
-/// A variant of the workspace's build.
+/// A way of building the workspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Build {
     /// The `conclave` binary and all tests.
@@ -50,7 +50,8 @@ pub enum Build {
     Faults,
 }
 
-/// A small test target that does not depend on any crate with fault injection.
+/// Name of a small test target that is added to builds, so that cargo enables the same features as it does for tests.
+/// The target does not depend on any crate with fault injection.
 const SMALLEST_TEST: &str = "subdocuments";
 
 /// A test executable and the package it belongs to.
@@ -100,7 +101,8 @@ impl Cargo {
         Ok(cargo)
     }
 
-    /// Records which sources were built, so that another checkout can reuse the artifacts.
+    /// Records in the target directories which source files were built, so that another checkout of the repository can
+    /// reuse the build artifacts.
     pub fn remember(&self) -> Result<()> {
         checkout::remember(&self.root, &self.target)?;
         checkout::remember(&self.root, &self.simulation_target_directory())
@@ -139,7 +141,7 @@ impl Cargo {
         command
     }
 
-    /// Returns the build command for a variant. It prints JSON messages for [`parse_artifacts`].
+    /// Returns the cargo command for the given kind of build. The command prints JSON messages for [`parse_artifacts`].
     pub fn build_command(&self, build: Build) -> Command {
         let mut command = self.command("build");
         command.args(SELECTION).arg("--locked");
@@ -177,7 +179,8 @@ impl Cargo {
     pub fn copy_fault_injection_binary(&self, faults: &Artifacts) -> Result<PathBuf> {
         let built = faults.binary("conclave").context("the build made no binary `conclave`")?;
         let (aside, next) = (built.with_file_name("conclave-faults"), built.with_file_name("conclave-faults.next"));
-        // Copy and then rename, because a process may still be running the old file.
+        // Copy to a temporary name and then rename, instead of overwriting. A process may still be running the previous
+        // copy of the binary.
         std::fs::copy(built, &next).and_then(|_| std::fs::rename(&next, &aside)).context("cannot copy the binary")?;
         Ok(aside)
     }
@@ -212,15 +215,17 @@ impl Cargo {
     /// Builds the binary `conclave` from the checkout at `source` into the folder `output`, and returns the binary's
     /// path.
     ///
-    /// The build reuses this workspace's compiled third-party crates. Cargo runs from this workspace's folder, so that
-    /// the other checkout's cargo configuration does not change how RocksDB is built.
+    /// The build reuses this workspace's compiled third-party crates. Cargo runs from this workspace's folder, and so
+    /// ignores the other checkout's cargo configuration. That configuration could change RocksDB's build settings and
+    /// force a rebuild.
     pub fn build_other_checkout(&self, source: &Path, output: &Path) -> Result<PathBuf> {
         let mut command = self.command_for_profile(None, "build");
         command.args(SELECTION).args(["--locked", "--bin", "conclave", "--test", SMALLEST_TEST]);
         command.arg("--manifest-path").arg(source.join("Cargo.toml"));
         command.env("CARGO_BUILD_BUILD_DIR", &self.target).env("CARGO_TARGET_DIR", output);
-        // By default, the crates of both checkouts would overwrite each other's files in the target directory. Setting
-        // a compiler wrapper, even the no-op `env`, makes cargo choose different file names for workspace crates.
+        // Both checkouts share one build directory, where their crates would overwrite each other's files. Setting a
+        // compiler wrapper, even the no-op `env`, makes cargo choose different file names for this checkout's workspace
+        // crates.
         command.env("RUSTC_WORKSPACE_WRAPPER", "env");
         let artifacts = Cargo::artifacts(command, &source.display().to_string())?;
         self.remember()?;
@@ -252,8 +257,8 @@ impl Cargo {
 
     fn build(&self, what: &[&str]) -> Result<Artifacts> {
         let mut command = self.command("build");
-        // Always build one test too, because dev-dependencies affect which features cargo enables. With the same
-        // features in all tasks, cargo compiles each crate only once (see [`Build::Faults`]).
+        // Always build one test too, because dev-dependencies affect which features cargo enables. Every xtask command
+        // then enables the same features, so cargo compiles each crate only once (see [`Build::Faults`]).
         command.args(SELECTION).args(["--test", SMALLEST_TEST]).args(what);
         let artifacts = Cargo::artifacts(command, &what.join(" "))?;
         self.remember()?;

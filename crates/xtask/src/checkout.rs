@@ -1,12 +1,14 @@
-//! Adjusts source modification times so that several checkouts can share one target directory.
+//! Adjusts the modification times of source files, so that several git checkouts can share one cargo target directory.
 //!
 //! Cargo identifies a workspace crate by its path relative to the workspace, so all checkouts share the crate's
-//! artifacts. Cargo rebuilds a crate only if a source file is newer than those artifacts. After another checkout has
-//! built the crate, cargo would wrongly reuse that checkout's artifacts for this checkout's older sources.
+//! artifacts. Cargo rebuilds a crate only if a source file is newer than those artifacts. If another checkout has just
+//! built the crate, this checkout's sources are older than the artifacts. Cargo would then skip the build, even if the
+//! sources differ.
 //!
 //! A file named `checkout` in the target directory records which checkout built the artifacts, with the hash and
-//! modification time of each source file. If a source file has the recorded hash, this module gives it the recorded
-//! time, so cargo reuses its artifacts. Every other source file gets the current time, so cargo rebuilds it.
+//! modification time of each source file. If a source file still has the recorded hash, this module sets its
+//! modification time to the recorded one, so cargo reuses the artifacts. Every other source file gets the current time,
+//! so cargo rebuilds its crate.
 //!
 //! Running cargo directly, without `cargo xtask`, makes the record out of date. In that case all source files get the
 //! current time.
@@ -26,8 +28,9 @@ const SOURCES: [&str; 4] = ["crates", "tests", "bench", "proto"];
 /// Content hash and modification time of each source file.
 type Known = BTreeMap<String, (u64, SystemTime)>;
 
-/// Sets the modification times of this checkout's sources, so that cargo rebuilds those that differ from the sources
-/// last built in `target`. Does nothing if this checkout was the last to use `target`.
+/// Lets several checkouts share the build folder `target`. Sets the modification times of this checkout's source files,
+/// so that cargo rebuilds the files that differ from those last built there. Does nothing if this checkout was the last
+/// to use `target`.
 pub fn claim(root: &Path, target: &Path) -> Result<()> {
     let note = fs::read_to_string(target.join(NOTE)).unwrap_or_default();
     if note.lines().next() == Some(&root.display().to_string()) {
@@ -65,8 +68,8 @@ fn parse(note: &str) -> Known {
     note.lines().skip(1).filter_map(known).collect()
 }
 
-/// True if the record of built sources in `target` is up to date: no workspace crate has been built since it was
-/// written.
+/// True if the file in `target` that records the built sources is up to date. The file is up to date if no workspace
+/// crate has been built since the file was written.
 fn is_source_record_current(target: &Path) -> bool {
     let modified = |path: &Path| fs::metadata(path).and_then(|meta| meta.modified()).ok();
     let Some(noted) = modified(&target.join(NOTE)) else { return false };
@@ -85,7 +88,7 @@ fn sources(root: &Path) -> Result<Vec<PathBuf>> {
         for entry in fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
             let path = entry?.path();
             match path.is_dir() {
-                // npm packages are not sources.
+                // Skip installed npm packages, which are not part of the checkout's source code.
                 true if path.ends_with("node_modules") => {}
                 true => folders.push(path),
                 false => found.push(path),

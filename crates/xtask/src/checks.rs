@@ -43,8 +43,8 @@ const CHECKS: [Check; 5] = [
 ];
 
 /// Cargo arguments for the golden-file tests, which compare generated output with committed files: the API descriptor,
-/// the sample configuration and the reference pages. The arguments select the same packages as all other tasks,
-/// because a different selection would rebuild dependencies.
+/// the sample configuration and the reference pages. The arguments select the same packages as all other `xtask`
+/// commands, because with a different selection cargo would rebuild dependencies.
 const GOLDEN: [&str; 12] = [
     SELECTION[0],
     SELECTION[1],

@@ -14,7 +14,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::bounded;
 
-/// Environment variable that gives the suite the folder of the built clients.
+/// Environment variable that tells the `clients` test suite which folder holds the built example clients.
 pub const VARIABLE: &str = "CONCLAVE_CLIENTS";
 
 const FOLDER: &str = "tests/clients";
@@ -26,8 +26,8 @@ const FETCH: &str = "fetch.sh";
 /// Script that compiles the example client of one language. If this script fails after [`FETCH`] succeeded, that
 /// language's test fails. The Node.js client needs no compilation.
 const BUILD: &str = "build.sh";
-/// Marker files: this one is written when [`FETCH`] succeeds, and [`BUILT`] when [`BUILD`] succeeds. The `clients` test
-/// suite uses the markers to distinguish missing tools from a failed build.
+/// Name of the marker file that is written when [`FETCH`] succeeds. Likewise, [`BUILT`] is written when [`BUILD`]
+/// succeeds. The `clients` test suite uses the two files to distinguish missing tools from a failed build.
 const FETCHED: &str = ".fetched";
 const BUILT: &str = ".built";
 /// Time limit for each fetch or build script. A script takes up to a minute when nothing is cached.
@@ -56,7 +56,8 @@ pub fn built(root: &Path, tools: &Path) -> Result<PathBuf> {
     Ok(folder)
 }
 
-/// Lists the tracked and the untracked but not ignored files, which excludes build output.
+/// Lists the source files: all files that git tracks, and all untracked files that git does not ignore. This leaves out
+/// build output.
 fn sources(root: &Path) -> Result<Vec<String>> {
     let mut git = Command::new("git");
     git.args(["ls-files", "--cached", "--others", "--exclude-standard", FOLDER, PROTOS]).current_dir(root);

@@ -2,8 +2,8 @@
 //! Conclave with it.
 //!
 //! RabbitMQ and etcd are Debian packages (see [`setup`]), and the Yjs servers are npm packages (see [`packages`]). NATS
-//! has no current package, so Go builds the release pinned in `bench/compare/nats/go.mod`; the binary is kept next to
-//! the target directory.
+//! has no up-to-date package, so this command builds it with Go, at the release pinned in `bench/compare/nats/go.mod`.
+//! The NATS binary is kept next to cargo's target directory.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

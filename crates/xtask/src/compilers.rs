@@ -1,6 +1,7 @@
 //! Chooses the C and C++ compilers for every build.
 //!
-//! Cargo rebuilds RocksDB whenever `CC` or `CXX` changes, so all tasks take both from this module.
+//! Cargo rebuilds RocksDB whenever `CC` or `CXX` changes. To avoid such rebuilds, every xtask command gets the values
+//! of both variables from this module.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -15,9 +16,10 @@ const GROUPING_COMPILER_NAME: &str = "c++-in-groups";
 /// large headers, and a group parses and instantiates them only once. RocksDB supports this (`make unity.a`), but its
 /// crate has no option for it.
 ///
-/// The crate calls the compiler once for each line of its list of sources, with the source as the last argument. The
-/// call for the first source of a group compiles the whole group. The calls for the others produce empty objects. The
-/// crate compiles its own version of `util/build_version.cc`, so that line belongs to no group.
+/// The crate's build script calls the compiler once for each file in its list of sources, with the file as the last
+/// argument. When called for the first file of a group, the wrapper compiles the whole group. For the group's other
+/// files, it produces empty object files. `util/build_version.cc` belongs to no group, because the crate compiles its
+/// own version of that file.
 const GROUPING_COMPILER: &str = r#"#!/usr/bin/env bash
 compiler=(c++)
 command -v ccache >/dev/null && compiler=(ccache c++)
@@ -38,7 +40,7 @@ done
 exec "${compiler[@]}" "$@"
 "#;
 
-/// Returns the `CC` and `CXX` settings. Variables that the user has set are left alone.
+/// Returns the values for the environment variables `CC` and `CXX`. Omits a variable that the user has already set.
 pub fn variables(tools: &Path) -> Result<Vec<(&'static str, OsString)>> {
     let mut variables = vec![("CXX", wrapper::install(tools, GROUPING_COMPILER_NAME, GROUPING_COMPILER)?.into())];
     if setup::on_path("ccache") {
@@ -55,7 +57,8 @@ mod tests {
 
     use super::*;
 
-    /// Compiles `source` through the wrapper, as the RocksDB crate's build does. Returns the name of the object file.
+    /// Compiles `source` with the compiler wrapper `GROUPING_COMPILER`, called as the RocksDB crate's build calls it.
+    /// Returns the name of the object file.
     fn compile(folder: &Path, source: &str) -> String {
         let object = format!("{}.o", source.replace('/', "-"));
         let mut compiler = Command::new("bash");

@@ -30,7 +30,7 @@ const RUNS: [&str; 17] = [
 /// Time limit per benchmark. The longest take half an hour.
 const LIMIT: Duration = Duration::from_secs(60 * 60);
 
-/// Runs all benchmarks. A failure does not stop the others and is listed at the end.
+/// Runs all benchmarks. If one fails, the others still run, and the failure is listed at the end.
 pub fn run() -> Result<ExitCode> {
     let this = std::env::current_exe().context("cannot find this program")?;
     let mut failed = Vec::new();

@@ -1,7 +1,7 @@
 //! `cargo xtask kube`: runs the commands of `docs/kubernetes.md` in a real Kubernetes cluster.
 //!
-//! [`cluster`] describes the scripts that start the cluster, [`page`] extracts the commands, [`steps`] runs them, and
-//! [`health`] checks Conclave after each step.
+//! [`cluster`] describes the scripts that start the Kubernetes cluster, [`page`] extracts the commands from the
+//! documentation, [`steps`] runs those commands, and [`health`] checks Conclave after each step.
 
 mod cluster;
 mod health;
@@ -18,7 +18,7 @@ use self::cluster::Cluster;
 use self::page::Page;
 use self::steps::{STEPS, Step, Trial};
 
-/// The command line of the task.
+/// The command-line options of this xtask command.
 #[derive(Debug)]
 struct Options {
     scripts: PathBuf,
@@ -45,7 +45,7 @@ impl Options {
     }
 }
 
-/// Starts the cluster, runs the steps until one fails, and prints their times.
+/// Starts the Kubernetes cluster, runs the test steps until one fails, and prints how long each step took.
 pub fn run(arguments: &[String]) -> Result<ExitCode> {
     let options = Options::parse(arguments)?;
     let root = workspace()?;

@@ -158,7 +158,8 @@ fn prepared(purpose: Purpose) -> Result<Cargo> {
     Cargo::find()
 }
 
-/// Installs the pinned programs and prints their paths. A missing program is no failure, because the build needs none.
+/// Installs the external programs in their pinned versions, and prints their paths. Succeeds even if a program stays
+/// missing, because the build needs none of them.
 fn install_programs(cargo: &Cargo) -> Result<ExitCode> {
     for program in programs::ALL {
         match program.installed(&cargo.tools()) {

@@ -1,5 +1,5 @@
-//! `cargo xtask package-kubernetes`: makes the packaged chart with Helm, and the archive of the image with Docker or
-//! Buildah.
+//! `cargo xtask package-kubernetes`: packages the chart with Helm, and builds the container image as an archive with
+//! Docker or Buildah.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,8 @@ enum Builder {
     Buildah,
 }
 
-/// Makes the files that the arguments ask for, and prints their paths.
+/// Packages the Helm chart and, unless `arguments` has `--chart-only`, builds the container image. Prints the paths of
+/// the resulting files.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let (builder, programs) = match arguments {
         [] => (Some(Builder::Docker), vec!["docker"]),
@@ -58,9 +59,9 @@ fn build_with_docker(root: &Path, version: &str, archive: &Path) -> Result<()> {
     run_in(root, Command::new("docker").args(["save", &tag, "--output"]).arg(archive))
 }
 
-/// Builds the Dockerfile's last stage without pulling from an image registry. The binary is built on this machine. The
-/// base image is therefore a minimal system of the same Debian release, which has the libraries that the binary was
-/// linked with.
+/// Builds the Dockerfile's last stage without pulling from an image registry. The binary is built on this machine, so
+/// it needs the libraries of this machine's Debian release. The base image is therefore a minimal system of that
+/// release.
 fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> {
     let system = fs::read_to_string("/etc/os-release").context("--without-docker needs Debian")?;
     let release = system.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
@@ -77,7 +78,7 @@ fn build_with_buildah(root: &Path, version: &str, archive: &Path) -> Result<()> 
     run_in(&context, Command::new("objcopy").arg("--strip-debug").arg(binary).arg("conclave"))?;
     run_in(&context, Command::new("mmdebstrap").args(["--variant=minbase", release, "base.tar"]))?;
 
-    // The storage driver `vfs` mounts nothing, so buildah's image store can be deleted like any folder.
+    // Use the storage driver `vfs`. It creates no mounts, so buildah's image store can be deleted like any folder.
     let buildah = |arguments: &[&str]| {
         let mut command = Command::new("buildah");
         command.args(["--storage-driver", "vfs", "--root"]).arg(work.join("store"));

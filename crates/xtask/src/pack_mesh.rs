@@ -44,7 +44,7 @@ const CROSS_COMPILERS: [CrossCompiler; 3] = [
     },
 ];
 
-/// Builds and packs the binary, and prints the paths of the archive and the checksum.
+/// Builds the `conclave-mesh` binary and packs it into an archive. Prints the paths of the archive and of its checksum.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let host = host_target()?;
     let target = parse_target_argument(arguments)?.unwrap_or(&host);

@@ -1,8 +1,8 @@
 //! `cargo xtask package`: builds the `conclave` binary, then makes a release archive and a Debian package. It also
 //! makes the archive of `conclave-mesh` for this machine ([`pack_mesh`]).
 //!
-//! A packaging script defines what the archive and the package contain. The `quickstart` test suite runs the same
-//! script.
+//! The shell script `deploy/package/build.sh` defines what the release archive and the Debian package contain. The
+//! `quickstart` test suite runs the same script.
 
 use std::process::{Command, ExitCode, Stdio};
 

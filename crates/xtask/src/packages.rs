@@ -16,8 +16,8 @@ use anyhow::{Context, Result, bail};
 use crate::bounded;
 use crate::setup::on_path;
 
-/// Time limit for one download. Most downloads are a few megabytes; the Node version that runs the compared Yjs servers
-/// is 50 MB.
+/// Time limit for one download. Most downloads are a few megabytes, but the Node.js release for the benchmark against
+/// other Yjs servers is 50 MB.
 const DOWNLOAD_LIMIT: Duration = Duration::from_secs(3 * 60);
 const REQUIREMENTS: &str = "requirements.txt";
 
@@ -25,7 +25,7 @@ const REQUIREMENTS: &str = "requirements.txt";
 #[derive(Debug)]
 pub struct Pins {
     pub name: &'static str,
-    /// Environment variable that gives tests the install folder.
+    /// Environment variable that tells the tests in which folder the packages are installed.
     pub variable: &'static str,
     /// Folder of the lock files that pin the versions, relative to the workspace root.
     folder: &'static str,
@@ -77,7 +77,7 @@ pub const YJS_SERVERS: Pins = Pins {
     files: &["package.json", "package-lock.json"],
 };
 
-/// Helm and the schemas of Kubernetes, for the suite `chart`.
+/// Pinned versions of Helm and of the Kubernetes schemas, which the test suite `chart` needs.
 pub const CHART: Pins = Pins {
     name: "chart",
     variable: "CONCLAVE_CHART",
@@ -85,7 +85,7 @@ pub const CHART: Pins = Pins {
     files: &[".npmrc", "package.json", "package-lock.json", REQUIREMENTS],
 };
 
-/// The package sets whose folders are passed to the tests.
+/// The sets of pinned packages that tests use. The tests are told the folder in which each set is installed.
 pub const FOR_TESTS: [&Pins; 6] = [&EDITORS, &BROWSER, &IDENTITY, &MCP, &PAGE, &CHART];
 
 impl Pins {

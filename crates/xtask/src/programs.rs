@@ -21,12 +21,12 @@ const INSTALL_LIMIT: Duration = Duration::from_secs(3 * 60);
 /// Marker file that is written after an installation succeeds, so that an interrupted installation is repeated.
 const INSTALLED: &str = ".installed";
 
-/// A program whose prebuilt package has the same name as its executable.
+/// An external program that is installed from a prebuilt package. The package has the same name as the executable.
 #[derive(Debug)]
 pub struct Program {
     name: &'static str,
     version: &'static str,
-    /// Command that builds the program from source, once the version is appended.
+    /// Start of the command that builds the program from source. Appending `version` completes the command.
     build_command: &'static str,
 }
 

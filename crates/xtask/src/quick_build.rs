@@ -1,4 +1,5 @@
-//! Trades run speed for compile speed, for a machine that builds everything once and then runs the tests.
+//! Makes builds faster and the built code slower. Meant for a machine that builds everything only once and then runs
+//! the tests.
 //!
 //! Workspace crates get little or no optimisation and no debug information, and test executables get no optimisation.
 //! Third-party crates keep their settings, so they need no rebuild.
@@ -11,9 +12,11 @@ use anyhow::Result;
 use crate::cargo::SUITES;
 use crate::{layering, wrapper};
 
-/// Environment variable that switches the quick build on.
+/// Environment variable that turns on the quick build, which compiles the workspace's crates with little or no
+/// optimisation.
 const VARIABLE: &str = "CONCLAVE_QUICK_BUILD";
-/// Crates that mostly wait for other processes. They are not optimised at all.
+/// Crates whose code mostly waits for other processes and need not be fast. The quick build does not optimise them at
+/// all.
 const WAITING: [&str; 7] = [
     "conclave-bench",
     "conclave-cli",
@@ -29,7 +32,8 @@ const WAITING: [&str; 7] = [
 /// debug assertions on by default, so the wrapper turns them off. That flag comes before cargo's flags, so that a
 /// profile can still turn them on.
 ///
-/// The script needs bash. Debian's `sh` drops variables with a hyphen in their name, and cargo sets such variables.
+/// The script needs bash, because cargo sets environment variables with a hyphen in their name, and Debian's `sh` would
+/// drop them.
 const WRAPPER: &str = r#"#!/usr/bin/env bash
 compiler=$1
 shift
@@ -54,8 +58,9 @@ impl QuickBuild {
         Ok(Some(QuickBuild { wrapper: wrapper::install(tools, "rustc-with-unoptimised-tests", WRAPPER)? }))
     }
 
-    /// Lowers the optimisation of `profile` in a cargo command that has no subcommand yet. The options name each
-    /// workspace crate, because a profile-wide setting would also apply to third-party crates.
+    /// Adds options to `cargo` that lower the optimisation level of `profile`. Call this before adding cargo's
+    /// subcommand. The options name each workspace crate, because a profile-wide setting would also apply to
+    /// third-party crates.
     pub fn apply(&self, cargo: &mut Command, profile: &str) {
         for name in layering::names() {
             let level = if WAITING.contains(&name) { 0 } else { 1 };
@@ -71,7 +76,8 @@ impl QuickBuild {
 mod tests {
     use super::*;
 
-    /// Returns the arguments that the wrapper passes to the compiler.
+    /// Returns the arguments that the compiler wrapper script passes on to the compiler when the script is called with
+    /// `arguments`.
     fn forwarded_compiler_arguments(arguments: &[&str]) -> String {
         let output = Command::new("bash").args(["-c", WRAPPER, "wrapper", "echo"]).args(arguments).output().unwrap();
         String::from_utf8(output.stdout).unwrap().trim_end().to_owned()

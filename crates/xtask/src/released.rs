@@ -1,9 +1,9 @@
 //! `cargo xtask released`: builds the first release from git history and caches the binary next to the target
 //! directory.
 //!
-//! The `upgrade` suite starts its cluster with the released binary, and benchmarks compare the current version with it.
-//! The build reuses the third-party crates that were compiled for the current version, including RocksDB. If those
-//! crates are compiled already, the build takes only minutes.
+//! The `upgrade` suite starts its cluster with the released binary, and benchmarks compare the current version with
+//! that binary. The build shares its third-party crates, including RocksDB, with the current version. It takes only
+//! minutes if those crates are already compiled.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};

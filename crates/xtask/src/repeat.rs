@@ -41,7 +41,7 @@ struct Run {
 /// Runs the suite repeatedly and prints one line per run.
 pub fn run(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     let wanted = Wanted::parse(arguments)?;
-    // Build the fault-injection binary before the normal one, because both builds write to the same path; see
+    // Both builds write to the same path, so build the fault-injection binary first and the normal binary last; see
     // `test_run::run`.
     let needs_faults = WITH_FAULTS.contains(&wanted.suite.as_str());
     let faults = if needs_faults { Some(mutations::build_fault_injection_binary(cargo)?) } else { None };

@@ -1,4 +1,5 @@
-//! Defines the long test runs that write reports, each with its suite, amount of work and time limit.
+//! Defines the long-running test tasks that write reports. Each task has a test suite, an amount of work (such as a
+//! number of power cuts) and a time limit.
 
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use crate::long_run::{self, LongTestRunOptions};
 
 /// A test suite whose amount of work, such as the number of power cuts, is given on the command line.
 struct Suite {
-    /// Name of the task and title of its report.
+    /// Name of the xtask command that runs the suite. Also the title of the suite's report.
     title: &'static str,
     flag: &'static str,
     /// Environment variable that tells the suite how much work to do, such as the number of power cuts.
@@ -48,12 +49,13 @@ pub fn power(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     run(cargo, &POWER, arguments)
 }
 
-/// `cargo xtask damage --damages N`
+/// Runs `cargo xtask damage --damages N`, the test suite that damages store files N times.
 pub fn damage(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     run(cargo, &DAMAGE, arguments)
 }
 
-/// Default length of a torture run in minutes, which is the length required for a release.
+/// Default length of a torture run (a workload under random faults) in minutes. A release requires a run of this
+/// length.
 const TORTURE_MINUTES: u64 = 20;
 /// Time that a torture run may take beyond its requested duration. The run needs this time to start, and to read back
 /// and check all data at the end.
@@ -79,10 +81,10 @@ pub fn torture(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
     long_run::run(cargo, &run)
 }
 
-/// Default number of items in a run of the worker chain.
+/// Default number of items for `cargo xtask chain`, the test that passes items through a chain of workers.
 const CHAIN_ITEMS: u64 = 100_000;
-/// Fixed part of the time limit for `cargo xtask chain`; `EACH_CHAIN_ITEM` is added per item. Both parts are above the
-/// test's own time limits, so that a test that is too slow can still print its logs.
+/// Fixed part of the time limit for `cargo xtask chain`; `EACH_CHAIN_ITEM` is added per item. The total exceeds the
+/// test's own timeout, so that a test that is too slow fails by itself and can still print its logs.
 const AROUND_CHAIN: Duration = Duration::from_secs(300);
 const EACH_CHAIN_ITEM: Duration = Duration::from_millis(5);
 
@@ -134,7 +136,8 @@ fn seed_from_current_time() -> Result<u64> {
     seconds.parse().with_context(|| format!("{seconds}: not a time"))
 }
 
-/// Parses `--minutes` and `--seed`. Returns `None` for the seed if `--seed` is not given.
+/// Parses `--minutes` and `--seed`. The parameter `minutes` is the default for `--minutes`. Returns `None` for the seed
+/// if `--seed` is not given.
 fn parse_minutes_and_seed(minutes: u64, arguments: &[String]) -> Result<(u64, Option<u64>)> {
     let (mut minutes, mut seed) = (minutes, None);
     let mut rest = arguments;

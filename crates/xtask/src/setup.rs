@@ -19,17 +19,17 @@ pub enum Purpose {
     /// Build without RocksDB.
     Trial,
     Build,
-    /// Packages for building Conclave and for the suites that need system tools. Those suites inject system faults or
-    /// inspect Conclave with external programs.
+    /// Packages for building Conclave, plus the system tools with which some test suites inject faults or inspect
+    /// Conclave.
     Faults,
     /// Packages for building Conclave and comparing it with RabbitMQ.
     RabbitMq,
-    /// Packages for building Conclave and comparing it with Debian's etcd.
+    /// Packages needed to build Conclave and to benchmark it against Debian's etcd.
     Etcd,
 }
 
 impl Purpose {
-    /// True if a task of the kind `self` also needs the system packages that are listed for `other`.
+    /// True if the system packages needed for the purpose `self` include those that are listed for the purpose `other`.
     fn includes(self, other: Purpose) -> bool {
         match other {
             Purpose::Trial => true,
@@ -88,7 +88,7 @@ const POLICY: &str = "/usr/sbin/policy-rc.d";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Installer {
     Root,
-    /// Through `sudo`, if it works without a password.
+    /// Packages are installed through `sudo`, which works without a password on this machine.
     Sudo,
     /// The user has to run the install command.
     Person,
@@ -96,8 +96,8 @@ enum Installer {
     NoApt,
 }
 
-/// Installs missing packages if permitted, and otherwise prints the command to run. Fails if a required one is still
-/// missing.
+/// Installs the missing system packages if this process has root rights or can use sudo. Otherwise prints how the user
+/// can install them. Fails if a required package is still missing.
 pub fn run(purpose: Purpose) -> Result<()> {
     let missing: Vec<&Need> = NEEDS.iter().filter(|need| purpose.includes(need.purpose) && !(need.is_here)()).collect();
     if missing.is_empty() {
@@ -171,9 +171,9 @@ fn apt_commands(installer: Installer, packages: &[&str]) -> [String; 2] {
     [format!("{prefix}apt-get update"), install]
 }
 
-/// Wraps an install command so that the installed services start neither now nor at boot. If the machine already has a
-/// [`POLICY`] script, the command leaves that script in place. The existing script then decides which services start
-/// during the installation.
+/// Wraps an install command so that the installed services start neither now nor at boot. A temporary [`POLICY`] script
+/// prevents the start during the installation. If the machine already has such a script, the command keeps it, and that
+/// script decides which services start.
 fn without(services: &str, prefix: &str, install: &str) -> String {
     format!(
         "(made=; test -e {POLICY} || made=yes; \

@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-/// Files with more lines than this are listed.
+/// A file with more lines than this is reported as long.
 const LONG_FILE_LINES: usize = 500;
 
-/// Returns the long Rust and protobuf files under `root` with their line counts, longest first.
+/// Returns the Rust and protobuf files under `root` that have more than `LONG_FILE_LINES` lines, with their line
+/// counts, longest first.
 pub fn long_files(root: &Path) -> Result<Vec<(PathBuf, usize)>> {
     let mut long = Vec::new();
     for file in files_under(root, &["rs", "proto"])? {

@@ -39,7 +39,7 @@ impl Tally {
         line.strip_prefix("skipped: ").is_some_and(|rest| rest.contains(": "))
     }
 
-    /// Reclassifies `tests` passed tests as skipped.
+    /// Changes the result of some tests from passed to skipped. `tests` is their number.
     pub fn skip(&mut self, tests: u64) {
         let tests = tests.min(self.passed);
         self.passed -= tests;

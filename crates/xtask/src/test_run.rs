@@ -23,7 +23,8 @@ use crate::tally::Tally;
 use crate::{clients, deny, layering, packages, released};
 use steps::Steps;
 
-/// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that the results are still printed.
+/// Time limit for the whole test run. It is below CI's timeout of 90 minutes, so that a run that takes too long can
+/// print its results before CI kills it.
 const RUN_LIMIT: Duration = Duration::from_secs(87 * 60);
 /// Time limit for a build.
 const BUILD_LIMIT: Duration = Duration::from_secs(45 * 60);
@@ -79,8 +80,8 @@ pub fn run(cargo: &Cargo, filters: &[String]) -> Result<Tally> {
 }
 
 impl Run<'_> {
-    /// Checks the dependency rules between crates, counted as one test. The check runs first, because it is cheap and a
-    /// wrong dependency is easiest to undo early.
+    /// Checks the dependency rules between crates, and reports the result as one test. The check runs first, because it
+    /// is cheap and a wrong dependency is easiest to undo early.
     fn layering(&mut self) -> Result<()> {
         let violations = layering::check(self.cargo)?;
         for violation in &violations {
@@ -110,8 +111,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Builds one variant of the workspace with one cargo call; returns `None` if that fails. The fault-injection
-    /// binary is copied to `conclave-faults`.
+    /// Builds one variant of the workspace with one cargo call; returns `None` if that fails. For the variant with
+    /// fault injection, also copies the built binary to `conclave-faults`.
     fn build(&mut self, build: Build) -> Result<Option<Artifacts>> {
         let name = if build == Build::Faults { "building for faults" } else { "building the product and all tests" };
         println!("== {name}");
@@ -148,8 +149,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Runs the external acceptance test programs (kits), unless a test filter is given. If their folder is not set in
-    /// the environment, each kit counts as one skipped test.
+    /// Runs the external acceptance test programs (kits), unless a test filter is given. If no environment variable
+    /// names the folder of the kits, each kit counts as one skipped test.
     fn acceptance(&mut self, product: &Artifacts) -> Result<()> {
         let Some(binary) = product.binary("conclave").filter(|_| self.filters.is_empty()) else { return Ok(()) };
         let Some(folder) = std::env::var_os(acceptance::VARIABLE) else {
@@ -181,8 +182,9 @@ impl Run<'_> {
     }
 }
 
-/// Prepares the suites' external dependencies: packages, grpcurl, clients in other languages, and the first release.
-/// Returns each path with the environment variable that passes it to the tests.
+/// Prepares the suites' external dependencies: third-party packages, grpcurl, clients in other languages, and the
+/// binary of Conclave's first release. Returns the path of each, with the environment variable that passes the path to
+/// the tests.
 pub fn prepare_suite_dependencies(cargo: &Cargo) -> Vec<(&'static str, PathBuf)> {
     let found = |pins: &Pins| Some((pins.variable, pins.found(cargo.root(), &cargo.tools())?));
     let mut suite_dependencies: Vec<(&str, PathBuf)> = packages::FOR_TESTS.into_iter().filter_map(found).collect();
@@ -217,7 +219,7 @@ pub fn test_command(test: &TestExecutable, binaries: Binaries<'_>, filters: &[St
     command
 }
 
-/// Describes in parentheses how a process ended.
+/// Returns a text in parentheses that says how a process ended, such as "(out of time)".
 pub fn reason(end: End) -> String {
     match end {
         End::Exited(status) => format!("({status})"),

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// Writes `script` into the folder `tools` and returns its path. Cargo rebuilds whatever a compiler produced if the
-/// compiler's path changes, so `tools` must not be in the checkout.
+/// Writes `script` into the folder `tools` and returns its path. `tools` must be outside the checkout, so that the path
+/// is the same for all checkouts. Cargo uses the script as a compiler, and rebuilds everything that it produced if its
+/// path changes.
 pub fn install(tools: &Path, name: &str, script: &str) -> Result<PathBuf> {
     let wrapper = tools.join(name);
     if !fs::read_to_string(&wrapper).is_ok_and(|present| present == script) {

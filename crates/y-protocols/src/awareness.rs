@@ -2,8 +2,9 @@
 //! clock.
 //!
 //! A standard editor sends the states that it receives from other clients back to the server, because single-process
-//! Yjs servers expect this echo. The gateway publishes only the states of the editor's own Yjs clients to the room
-//! ([`LocalAwarenessStates`]). The gateway remembers the states of other clients ([`RemoteAwarenessStates`]) for three purposes:
+//! Yjs servers expect this echo. The gateway does not pass the echo on: it publishes to the room only the states of the
+//! editor's own Yjs clients ([`LocalAwarenessStates`]). The gateway remembers the states of other clients
+//! ([`RemoteAwarenessStates`]) for three purposes:
 //!
 //! - to recognize and drop the echoed states
 //! - to answer awareness queries
@@ -26,7 +27,7 @@ pub const MAX_ENTRIES: u64 = 1_024;
 const GONE: &str = "null";
 
 /// Maximum encoding overhead of one client in an awareness update: the client id, the clock and the length prefix of
-/// the state. The number of clients at the start of the update also fits in this many bytes.
+/// the state. The same value is also used as an upper bound for the client count with which the update starts.
 const MAX_BYTES_AROUND: usize = 24;
 /// Maximum total size of other clients' awareness states that the gateway keeps to answer awareness queries. The limit
 /// is low for two reasons: standard editors never send awareness queries, and the gateway stores a separate copy for
@@ -93,7 +94,7 @@ pub struct RemoteAwarenessStates {
     clients: BTreeMap<u64, (u64, String)>,
     /// Total size of the stored states.
     kept_bytes: usize,
-    /// For each publishing session, the Yjs clients in its latest awareness update.
+    /// Maps each session that publishes awareness to the Yjs client ids in its latest awareness update.
     sources: BTreeMap<u64, Vec<u64>>,
 }
 
@@ -119,8 +120,9 @@ impl RemoteAwarenessStates {
             let known = self.clients.remove(&client);
             self.kept_bytes -= known.as_ref().map_or(0, |(_, state)| state.len());
             if let Some((clock, _)) = known.filter(|(_, state)| state != GONE) {
-                // Tell the editor that the client has left, using the next awareness clock. A clock at `MAX_NUMBER` is
-                // not incremented; editors also accept a removal with an unchanged clock.
+                // Tell the editor that the client has left, with an awareness clock one above the client's last. The
+                // clock cannot exceed `MAX_NUMBER`. That is harmless, because editors also accept a removal with an
+                // unchanged clock.
                 news.insert(client, ((clock + 1).min(MAX_NUMBER), GONE.to_owned()));
             }
         }
@@ -141,7 +143,7 @@ impl RemoteAwarenessStates {
         self.clients.insert(entry.client, (entry.clock, state));
     }
 
-    /// Encodes the stored states of all present clients, to answer an awareness query.
+    /// Encodes the stored Yjs awareness states of all present clients, to answer an awareness query.
     pub fn all(&self) -> Vec<u8> {
         let present = self.clients.iter().filter(|(_, (_, state))| state != GONE && !state.is_empty());
         let present: Vec<_> = present.map(|(client, (clock, state))| (*client, *clock, state.as_str())).collect();
@@ -166,9 +168,9 @@ enum Reduction {
     Never,
     /// Holds the shrunken awareness state, which has not been sent to the editor yet.
     Untold(Vec<u8>),
-    /// The shrunken awareness state was sent back to the editor, and is never sent again. The editor's application may
-    /// react by publishing its full state again. If the gateway sent the shrunken state each time, the two would loop
-    /// forever.
+    /// The gateway has sent the shrunken awareness state back to the editor, and never does so again. The editor's
+    /// application may react to that state by publishing its full state again. If the gateway sent the shrunken state
+    /// each time, the gateway and the editor would loop forever.
     Told,
 }
 
@@ -183,7 +185,8 @@ impl LocalAwarenessStates {
             if !own && (entry.client_has_left() || !entry.supersedes(heard.clients.get(&entry.client))) {
                 continue;
             }
-            // Accept an unchanged awareness clock too, so that a resent state is published again as a heartbeat.
+            // Also accept a state whose awareness clock equals the known clock. An editor resends its state as a
+            // heartbeat, and the resent state must be published again.
             if known.is_none_or(|(clock, _)| entry.clock >= *clock) {
                 if !own && self.clients.len() as u64 >= MAX_ENTRIES {
                     return Err(MessageError::Entries(MAX_ENTRIES + 1));
@@ -198,9 +201,9 @@ impl LocalAwarenessStates {
         Ok(changed)
     }
 
-    /// Returns an awareness update that makes the editor replace its oversized state with the shrunken state. Returns
-    /// `Some` at most once per editor. The update has a newer awareness clock, so the editor keeps the shrunken state
-    /// until the application sets a new state.
+    /// Returns an awareness update that makes the editor replace its oversized awareness state with the smaller version
+    /// that the gateway made of it. Returns `Some` at most once per editor. The update has a newer awareness clock than
+    /// the editor's own state, so the editor keeps the smaller version until the application sets a new state.
     pub fn take_shrunken_state_update(&mut self) -> Option<Vec<u8>> {
         let Reduction::Untold(_) = self.reduction else { return None };
         match std::mem::replace(&mut self.reduction, Reduction::Told) {
@@ -209,16 +212,16 @@ impl LocalAwarenessStates {
         }
     }
 
-    /// Removes the largest values from oversized awareness states, if the editor's states together exceed
-    /// `MAX_AWARENESS_BYTES`.
+    /// Shrinks the editor's awareness states if together they exceed `MAX_AWARENESS_BYTES`. Each state that is larger
+    /// than an equal share of that limit loses its largest values.
     fn fit(&mut self) {
         let bytes = |(_, state): &(u64, String)| state.len() + MAX_BYTES_AROUND;
         let total = MAX_BYTES_AROUND + self.clients.values().map(bytes).sum::<usize>();
         if total <= MAX_AWARENESS_BYTES {
             return;
         }
-        // Give each Yjs client an equal share of the size limit. Even with the maximum of 1,024 clients, each client's
-        // state may take 39 bytes.
+        // Give each Yjs client an equal share of the size limit. The share is smallest with the maximum of 1,024
+        // clients, and then still leaves 39 bytes for each client's state.
         let share = (MAX_AWARENESS_BYTES - MAX_BYTES_AROUND) / self.clients.len() - MAX_BYTES_AROUND;
         let mut reduced = Vec::new();
         for (client, (clock, state)) in &mut self.clients {
@@ -243,12 +246,14 @@ impl LocalAwarenessStates {
         Some(self.payload())
     }
 
-    /// Records the room's reply. Returns true if a newer state is waiting to be sent.
+    /// Records that the room has replied to the last awareness update. Returns true if the editor's awareness state has
+    /// changed since, and must be sent again.
     pub fn answered(&mut self) -> bool {
         self.telling.take() == Some(true)
     }
 
-    /// Encodes the payload for the room. Empty if all of this editor's clients have left.
+    /// Encodes the awareness states of this editor's Yjs clients as the payload to send to the room. The payload is
+    /// empty if all of these clients have left.
     pub fn payload(&self) -> Vec<u8> {
         if self.clients.values().all(|(_, state)| state == GONE) {
             Vec::new()

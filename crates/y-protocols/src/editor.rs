@@ -25,11 +25,12 @@
 //! - During a cluster upgrade, a value may exceed the lower size limit of the older hosts. The value and all later
 //!   changes stay unsaved in the editor until the hosts are upgraded.
 //!
-//! An editor considers itself synced as soon as it receives the gateway's sync step 2. The gateway therefore first
-//! sends the missing updates as ordinary update messages, and then an empty step 2. Each update message is small enough
-//! to arrive in time over a slow connection ([`news`]).
+//! An editor considers itself synced as soon as it receives the gateway's sync step 2, so that message must come last.
+//! The gateway first sends the missing content as ordinary update messages, and then an empty step 2. Each update
+//! message is small enough to arrive over a slow connection before the editor times out ([`news`]).
 //!
-//! Updates that arrive together are merged into one push to the room, or into one message to the editor.
+//! The gateway merges updates that arrive together. Updates from the editor become one push to the room, and updates
+//! from the room become one message to the editor.
 
 mod news;
 mod pushes;
@@ -57,8 +58,8 @@ use news::OutgoingUpdates;
 use pushes::{Origin, Pushes};
 use refusal::Refusal;
 
-/// Ids of the session's two subscriptions. `DOCUMENT` follows the document. `STATELESS` follows the ephemeral room
-/// messages that carry Hocuspocus stateless (application-defined) messages.
+/// Ids of the session's two subscriptions. `DOCUMENT` receives the document's updates. `STATELESS` receives the
+/// application-defined messages that Hocuspocus calls stateless. Conclave carries those as ephemeral room messages.
 const DOCUMENT: u64 = 1;
 const STATELESS: u64 = 2;
 
@@ -68,12 +69,12 @@ const STATELESS: u64 = 2;
 const STATELESS_TYPE: &str = "hocuspocus.stateless";
 const STATELESS_DOCUMENT: &str = "document";
 
-/// Maximum size of an update that is merged from smaller updates. Each Yjs client takes at least two bytes in an
-/// update, so a merged update cannot have more than `MAX_UPDATE_CLIENTS` clients.
+/// Maximum size of an update that is merged from smaller updates. The size is chosen so that a merged update cannot
+/// have more than `MAX_UPDATE_CLIENTS` Yjs clients: each client takes at least two bytes in an update.
 const MAX_GATHERED_BYTES: usize = 2 * MAX_UPDATE_CLIENTS;
-/// Maximum number of consecutive sync step 1 messages that the gateway sends without getting the missing updates.
-/// Beyond this number, the gateway closes the document. Normally one sync step 1 is enough, or two after a rejected
-/// update.
+/// Maximum number of times in a row that the gateway sends sync step 1 to ask the editor for missing updates. If the
+/// updates still do not arrive, the gateway closes the editor's document. Normally one sync step 1 is enough, or two
+/// after a rejected update.
 const MAX_SYNC_REQUESTS: u32 = 8;
 
 /// The document to open, and the editor's protocol and permissions.
@@ -90,12 +91,12 @@ pub struct EditorOptions {
     pub read_only: bool,
 }
 
-/// The frames and messages that the caller must send, in order.
+/// The output that the caller must send, in order: session frames to the room, and WebSocket messages to the editor.
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub to_room: Vec<ClientFrame>,
     pub to_editor: Vec<Vec<u8>>,
-    /// Set when the document must be closed. No further output follows.
+    /// Set if the caller must close the document for this editor. No further output follows.
     pub close: Option<Close>,
 }
 
@@ -121,14 +122,14 @@ enum Asked {
 #[derive(Debug)]
 pub struct Editor {
     options: EditorOptions,
-    /// The document's resource name; changes when it is renamed.
+    /// The document's resource name. It changes when the document is renamed.
     name: String,
     phase: Phase,
     sequence: u64,
     asked: HashMap<u64, Asked>,
     pushes: Pushes,
-    /// `Some` while the gateway waits for the editor's sync step 2. The number counts the editor messages that the
-    /// gateway will confirm as saved once that step 2 is stored.
+    /// `Some` while the gateway waits for the editor's sync step 2. Holds the number of editor messages whose edits
+    /// that step 2 will contain. Once step 2 is stored, the gateway confirms each of these messages as saved.
     awaited: Option<u64>,
     times_asked: u32,
     /// `Some` after an update was rejected with a non-retryable error. Later updates that depend on the rejected update
@@ -182,8 +183,8 @@ impl Editor {
         editor
     }
 
-    /// True if the caller may pass in more messages from the editor. If false, call `settle`. If the result is still
-    /// false, wait for the room's replies.
+    /// True if the caller may pass in more messages from the editor. If false, call `settle` to send the buffered
+    /// updates, and check again. If still false, wait for the room's replies.
     pub fn is_ready(&self) -> bool {
         self.pushes.is_ready()
     }
@@ -214,7 +215,7 @@ impl Editor {
             },
             Message::QueryAwareness => out.to_editor.push(self.options.dialect.awareness(&self.heard.all())),
             Message::Stateless(payload) => self.say(payload, out),
-            // The gateway's WebSocket handler deals with tokens, closes, pings and pongs itself.
+            // The gateway's WebSocket handler processes these four kinds of message itself.
             Message::Token(_) | Message::Close | Message::Ping | Message::Pong => {}
         }
     }
@@ -248,7 +249,8 @@ impl Editor {
         self.max_update_bytes = MAX_UPDATE_BYTES;
     }
 
-    /// Sends keep-alives in both directions. Editors time out after 30 seconds of silence, and hosts after 45.
+    /// Sends keep-alives to the editor and to the room's host. An editor times out after 30 seconds of silence, and a
+    /// host after 45.
     pub fn ping(&mut self, out: &mut Outputs) {
         let is_upgraded = self.max_update_bytes == MAX_UPDATE_BYTES;
         self.refused.iter_mut().for_each(|refused| refused.ping(is_upgraded));
@@ -279,8 +281,9 @@ impl Editor {
     }
 
     fn handle_sync_step_1(&mut self, vector: &[u8], out: &mut Outputs) {
-        // A Hocuspocus provider counts its own sync step 1 as an unsaved change and expects a confirmation for it. Add
-        // the step 1 to the messages that the gateway confirms once the editor's sync step 2 is stored.
+        // A Hocuspocus provider counts its own sync step 1 as an unsaved change, and expects a confirmation for it. So
+        // count one more message to confirm. The gateway sends the confirmations once the editor's sync step 2 is
+        // stored.
         *self.awaited.get_or_insert(0) += 1;
         match self.phase {
             Phase::Begun => {
@@ -347,8 +350,9 @@ impl Editor {
                     close(&status, out);
                 }
             }
-            // Ignore the reply to the subscription for Hocuspocus stateless messages. If the room denied the
-            // subscription, the editor keeps working and receives no stateless messages.
+            // The room has answered the gateway's subscription to stateless messages (the application-defined messages
+            // of Hocuspocus). Ignore the answer: if the room denied the subscription, the editor keeps working without
+            // those messages.
             Some(Asked::Listening) => {}
             Some(Asked::Awareness) => {
                 self.deny(refusal, out);
@@ -405,8 +409,8 @@ impl Editor {
 
     fn handle_live_frame(&mut self, live: Live, out: &mut Outputs) {
         self.send_queued_updates_to_editor(out);
-        // Never lower a Yjs clock in `self.room`. The state vector in this `Live` frame may be older than updates that
-        // the room has already confirmed.
+        // Never lower a clock in `self.room`, the gateway's copy of the document's state vector. The state vector in
+        // this `Live` frame may be older than updates that the room has already confirmed.
         for (client, clock) in decode_state_vector(&live.state_vector).unwrap_or_default() {
             let known = self.room.entry(client).or_default();
             *known = clock.max(*known);

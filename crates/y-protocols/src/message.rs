@@ -1,8 +1,9 @@
 //! Encodes and decodes y-protocols messages (sync, awareness, auth) in the y-websocket and Hocuspocus formats.
 //!
-//! A y-websocket message is a kind followed by its content. Hocuspocus adds the document's name in front and defines
-//! more kinds. Sources: y-protocols 1.0 `sync.js`, `awareness.js`, `auth.js`; y-websocket 3.1; @hocuspocus/provider 4.8
-//! `types.ts`. [`Provider`](crate::Provider) handles the differences of earlier provider releases.
+//! A y-websocket message is a number for its kind, followed by its content. Hocuspocus adds the document's name in
+//! front and defines more kinds. Sources: y-protocols 1.0 `sync.js`, `awareness.js`, `auth.js`; y-websocket 3.1;
+//! @hocuspocus/provider 4.8 `types.ts`. [`Provider`](crate::Provider) handles the ways in which earlier provider
+//! releases differ from these.
 
 use crate::lib0::{Reader, Write};
 
@@ -34,7 +35,7 @@ mod auth {
     pub const AUTHENTICATED: u64 = 2;
 }
 
-/// The only auth message of y-protocols.
+/// Type code of "permission denied", the only auth message that y-protocols defines.
 const Y_AUTH_DENIED: u64 = 0;
 
 /// The Hocuspocus ping for a whole socket. Unlike other Hocuspocus messages, the ping does not start with a document
@@ -69,7 +70,7 @@ pub enum MessageError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Credentials<'a> {
     pub token: &'a str,
-    /// The provider's version. Only 4.0.0 and later send it.
+    /// Version of the Hocuspocus client library (the provider). Only versions 4.0.0 and later send it.
     pub version: Option<&'a str>,
 }
 
@@ -113,8 +114,8 @@ impl<'a> Message<'a> {
         Ok((reader.text()?, Self::read_message_body(&mut reader)?))
     }
 
-    // Ignore trailing bytes, because later protocol versions may append fields. Standard editors ignore trailing bytes
-    // too.
+    // Reads one message and ignores any bytes after it, because later protocol versions may append fields. Standard
+    // editors ignore such bytes too.
     fn read_message_body(reader: &mut Reader<'a>) -> Result<Message<'a>, MessageError> {
         Ok(match reader.number()? {
             kind::SYNC => match reader.number()? {
@@ -170,9 +171,9 @@ impl Dialect {
         bytes
     }
 
-    /// Encodes a rejection that leaves the document open. Returns `None` for Hocuspocus, which has no suitable message.
-    /// Hocuspocus could carry the reason in [`denied`](Self::denied), but applications log their users out on that
-    /// message.
+    /// Encodes a message that tells the editor of a rejection, but leaves the document open. Returns `None` for
+    /// Hocuspocus, which has no suitable message. Its [`denied`](Self::denied) message could carry the reason, but
+    /// applications log their users out when they receive it.
     pub fn refused(&self, reason: &str) -> Option<Vec<u8>> {
         matches!(self, Dialect::YWebsocket).then(|| self.denied(reason))
     }

@@ -1,8 +1,8 @@
 //! Handles the differences between releases of `@hocuspocus/provider`, the Hocuspocus client library.
 //!
-//! The gateway cannot distinguish releases 2 and 3, so it sends both only the messages that release 2 understands. The
-//! behavior described here was read from `HocuspocusProviderWebsocket.ts`, `HocuspocusProvider.ts` and
-//! `MessageReceiver.ts` in versions 2.15.3, 3.4.4, 4.0.0 and 4.8.0.
+//! The gateway cannot distinguish releases 2 and 3, so it treats both as release 2. The behavior described here was
+//! read from `HocuspocusProviderWebsocket.ts`, `HocuspocusProvider.ts` and `MessageReceiver.ts` in versions 2.15.3,
+//! 3.4.4, 4.0.0 and 4.8.0.
 
 use crate::message::PING;
 use crate::{Close, Dialect};
@@ -10,16 +10,17 @@ use crate::{Close, Dialect};
 /// Release of the Hocuspocus client library (the provider) at the other end of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Provider {
-    /// Release 2 or 3; neither sends its version. Also assumed for a provider that has not sent its token message yet.
+    /// Release 2 or 3 of the Hocuspocus provider, which do not send their version. This is also the assumed release
+    /// until the provider has sent its token message.
     #[default]
     Unversioned,
-    /// Release 4 or later.
+    /// Release 4 or later of the Hocuspocus provider, which sends its version.
     Versioned,
 }
 
 impl Provider {
-    /// Determines the kind of Hocuspocus provider. The result depends only on whether the provider's token message has
-    /// a `version`.
+    /// Determines the kind of Hocuspocus provider. `version` is the release number that the provider sent with its
+    /// token, if any. Only its presence matters, not its value.
     pub fn of(version: Option<&str>) -> Provider {
         if version.is_some() { Provider::Versioned } else { Provider::Unversioned }
     }
@@ -29,14 +30,14 @@ impl Provider {
     pub fn keep_alive_message(self) -> Vec<u8> {
         match self {
             Provider::Versioned => vec![PING],
-            // Releases 2 and 3 of the Hocuspocus provider throw an exception on a ping. Both releases ignore messages
-            // for documents that are not open. Send an empty awareness update for the document name "", which no
-            // document has.
+            // Releases 2 and 3 of the Hocuspocus provider throw an exception on a ping, but ignore messages for
+            // documents that are not open. So instead of a ping, send an empty awareness update for the document name
+            // "", which no document has.
             Provider::Unversioned => Dialect::Hocuspocus { name: String::new() }.awareness(&[0]),
         }
     }
 
-    /// Returns the messages that close one document of a socket.
+    /// Returns the messages that tell the editor to close one of the documents that share its WebSocket.
     pub fn close_document_messages(self, document: &Dialect, close: &Close) -> Vec<Vec<u8>> {
         let denied = || document.denied(&close.reason);
         match self {
@@ -50,8 +51,8 @@ impl Provider {
         }
     }
 
-    /// Replaces a close code after which the Hocuspocus provider would never reconnect. The provider must reconnect to
-    /// fetch a new token.
+    /// Returns `close`, with a different code if its code would stop this Hocuspocus provider from ever reconnecting.
+    /// The provider fetches a new token only when it reconnects.
     pub fn close_code_that_allows_reconnect(self, close: Close) -> Close {
         match (self, close.code) {
             // Release 2 of the Hocuspocus provider never reconnects after the codes 4401 and 4403, so send `RESET`

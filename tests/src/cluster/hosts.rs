@@ -55,7 +55,7 @@ impl Cluster {
         Ok(std::fs::create_dir(&folder)?)
     }
 
-    /// Returns the indexes of the hosts that were started and whose exit the test has not seen.
+    /// Returns the indexes of the hosts that were started and that, as far as the test has noticed, have not exited.
     pub fn running_hosts(&self) -> Vec<usize> {
         (0..self.hosts()).filter(|index| self.is_host_running(*index)).collect()
     }
@@ -104,8 +104,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until nothing is left to move, and every Raft group has all its replicas as voters that have caught up.
-    /// A host may be down if it holds no replicas.
+    /// Waits until no replica is left to move, and all replicas of every Raft group are voters and have caught up. A
+    /// host may be down if it holds no replicas.
     pub async fn wait_until_settled(&self) -> Result<()> {
         // The cluster does not move replicas until it has reached the latest feature level.
         self.wait_for_latest_feature_level().await?;

@@ -15,13 +15,14 @@ pub(super) struct CallerTls {
     /// Environment variables with which operator commands and additional gateways reach the hosts.
     pub operator_environment: Vec<(String, String)>,
     pub to_hosts: Network,
-    /// `None` if clients use plain text.
+    /// Network through which clients reach the gateway with TLS. `None` if clients use plain text.
     pub to_gateway: Option<Network>,
 }
 
 impl Cluster {
-    /// Starts a cluster with TLS for clients and mutual TLS between nodes. The hosts listen on 127.0.0.2, 127.0.0.3 and
-    /// so on, so that no node's certificate is valid for another node.
+    /// Starts a cluster with TLS for clients and mutual TLS between nodes. Each host listens on its own IP address
+    /// (127.0.0.2, 127.0.0.3 and so on). A certificate is issued for one address, so it is not valid for any other
+    /// node.
     pub fn start_with_tls(hosts: usize, shards: u16) -> Result<(Cluster, ClusterCertificates)> {
         let folder = tempfile::tempdir()?;
         let addresses = (2..=u8::MAX).take(hosts).map(|last| free_address_on(Ipv4Addr::new(127, 0, 0, last)));

@@ -1,4 +1,4 @@
-//! Compares the record of acknowledged writes with the contents of the room.
+//! Compares the writes that the test recorded as acknowledged with the actual contents of the room.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,8 +20,8 @@ use conclave_workload::patience::eventually;
 const SILENT_FOR: Duration = Duration::from_secs(15);
 /// Maximum number of items per receive.
 const ITEMS_AT_ONCE: u32 = 128;
-/// Lease duration for the items that the comparison receives. If an ack is lost, the item is delivered again after this
-/// time.
+/// Lease duration for the queue items that the test receives to compare them with the acknowledged writes. If an ack is
+/// lost, the item is delivered again after this time.
 const LEASE: Duration = Duration::from_secs(30);
 /// Maximum number of violations that the failure message describes. Further violations are only counted.
 const MAX_REPORTED: usize = 20;

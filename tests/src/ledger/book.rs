@@ -32,7 +32,7 @@ pub struct Book {
     pub items: BTreeMap<u64, u64>,
     /// Write number of each item received so far, keyed by the item's queue position.
     pub received: BTreeMap<u64, u64>,
-    /// Queue positions of items whose ack the cluster has confirmed.
+    /// Queue positions of the items that were received and acked, and whose ack succeeded.
     pub done: BTreeSet<u64>,
     pub unknown: u64,
     pub refused: u64,
@@ -84,13 +84,14 @@ impl Book {
         self.highest_revision
     }
 
-    /// Allocates the next write number. Returns the number and the body to send for that write.
+    /// Assigns the next sequence number to a new test write. Returns the number and the body to send for that write.
     pub fn ask(&mut self, kind: Kind) -> (u64, Bytes) {
         self.asked += 1;
         (self.asked, self.body(kind, self.asked))
     }
 
-    /// Generates the body of the write with this number. The same arguments always give the same body.
+    /// Generates the payload of the test write that has sequence number `number`. The same arguments always give the
+    /// same payload.
     pub fn body(&self, kind: Kind, number: u64) -> Bytes {
         let mut dice = Dice::new(number);
         let letters = (0..dice.roll(MAX_PADDING)).map(|_| char::from(b'a' + dice.roll(26) as u8));

@@ -89,7 +89,8 @@ fn ask(session: &Session, book: &SharedBook) -> BoxFuture<'static, Answer> {
     }
 }
 
-/// Records a response. Returns true if the session is lost.
+/// Records the response to one write in `book`. Returns true if the write failed in a way that makes the session
+/// unusable.
 fn note(book: &SharedBook, answer: Answer) -> bool {
     let mut book = lock(book);
     match answer.told {

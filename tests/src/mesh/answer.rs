@@ -12,8 +12,8 @@ use serde_json::Value;
 pub struct Answer {
     pub status: u16,
     pub headers: HeaderMap,
-    /// The body. If the body consists of server-sent events, only the data of the event that holds the JSON-RPC
-    /// response, if there is one.
+    /// The response body. For a body of server-sent events that contains a JSON-RPC response, this is only the data of
+    /// the event with that response.
     pub text: String,
     /// `text` as JSON, or null if it is not JSON.
     pub json: Value,

@@ -1,4 +1,4 @@
-//! Plays one editor window: calls tools at `/mcp` and the management API at `/mesh/v1`.
+//! Simulates an editor window that runs an AI agent. It calls tools at `/mcp`, and the management API at `/mesh/v1`.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -33,8 +33,8 @@ pub struct Window {
 }
 
 impl Window {
-    /// Creates a client that acts as one editor window. The window gets a unique name, but no meshwork or agent. If
-    /// `key` is empty, requests have no `Authorization` header.
+    /// Creates a client that acts as one editor window. The window gets a unique name, but is not yet tied to a team
+    /// (meshwork) or an agent. If `key` is empty, requests have no `Authorization` header.
     pub fn new(address: &str, key: &str) -> Window {
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -53,8 +53,8 @@ impl Window {
         Window::new(address, key).acting_as_agent(mesh, agent)
     }
 
-    /// Returns a copy of this window (a test client) that calls as `agent` of the meshwork `mesh`. The copy has the
-    /// same name and shares the connections.
+    /// Returns a copy of this test client that calls as `agent` of the meshwork (team) `mesh`. The copy shares this
+    /// client's connections, and has the same window name, by which the gateway tells running editors apart.
     pub fn acting_as_agent(&self, mesh: &str, agent: &str) -> Window {
         Window { query: vec![format!("mesh={mesh}"), format!("agent={agent}")], ..self.clone() }
     }
@@ -71,7 +71,7 @@ impl Window {
         window
     }
 
-    /// Returns the same window with a header that it sends in every request. Give the name in lower case.
+    /// Returns a copy of this test client that sends the given header in every request. `name` must be in lower case.
     pub fn with_header(&self, name: &'static str, value: &str) -> Window {
         let mut window = self.clone();
         window.headers.retain(|(known, _)| *known != name);
@@ -155,7 +155,7 @@ impl Window {
         self.http(Method::DELETE, &format!("/mesh/v1{path}"), String::new()).await
     }
 
-    /// Creates a meshwork with agents. The window must have an account's key.
+    /// Creates a team (meshwork) with these agents. This client must use an account's key, not a guest's key.
     pub async fn create_meshwork(&self, mesh: &str, agents: &[&str]) -> Result<()> {
         self.call("create_meshwork", json!({"name": mesh})).await?;
         for agent in agents {

@@ -87,8 +87,9 @@ pub fn damage(data: &Path, part: Part, kind: Kind, dice: &mut Dice) -> Result<Op
 }
 
 impl Damage {
-    /// Reverts the bit flip if the damaged byte is still in the file. Returns true if it reverted the flip. The host
-    /// may have the file open. A host that has not read the damaged byte yet will see the original value.
+    /// Reverts the bit flip if the damaged byte is still in the file, and returns true if it did so. The host may still
+    /// be running and have the file open. If the host has not read the damaged byte yet, it will see the original
+    /// value.
     pub fn take_back(&self) -> Result<bool> {
         let Some(flipped) = self.byte else { return Ok(false) };
         let Ok(file) = File::open(&self.file) else { return Ok(false) };

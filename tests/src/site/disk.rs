@@ -27,8 +27,8 @@ const SHUT_DOWN: &str = r#"
     for my $file (@files) { my $mode = pack("L", 2); ioctl($file, 0x8004587d, $mode) or die "shutdown: $!\n" }
 "#;
 /// Options for `mkfs.ext4` that make a large disk fast to format and keep its image small: few inodes, a short journal,
-/// and lazily initialised inode tables. `-m 0` reserves no blocks for root. The tests run as root and could still write
-/// to reserved blocks on a full disk.
+/// and lazily initialised inode tables. `-m 0` reserves no blocks for root. Without it the tests, which run as root,
+/// could still write to a full disk.
 const FORMAT: &str = "-q -F -m 0 -N 16384 -J size=32 -E lazy_itable_init=1,lazy_journal_init=1,nodiscard";
 /// Mount options of a disk image. `discard` makes the image file shrink when files on the disk are deleted.
 const MOUNT: &str = "loop,discard,noinit_itable";

@@ -4,8 +4,9 @@
 //! matter how the test ends. When the first process of a PID namespace dies, the kernel kills all other processes in
 //! the namespace. Mounts and network devices disappear with the last process.
 //!
-//! The test executable starts a second copy of itself under `unshare`. The running test cannot switch namespaces: a
-//! process cannot enter another PID namespace, and moving a single thread needs unsafe code.
+//! The test executable starts a second copy of itself under `unshare`, because the running test cannot switch
+//! namespaces itself. A process cannot enter another PID namespace, and moving one thread into the other namespaces
+//! needs unsafe code.
 //!
 //! If privileges or tools are missing, the test prints a notice and counts as skipped. A test that needs no disk
 //! images, virtual network or fake clocks runs directly, without namespaces. With or without namespaces, only one test
@@ -33,7 +34,7 @@ static ALONE: Mutex<()> = Mutex::new(());
 pub enum Need {
     /// Loop devices with ext4 on them, and the ioctl that shuts a filesystem down.
     Images,
-    /// veth pairs, a bridge, and iptables.
+    /// Virtual networking: veth pairs, a Linux bridge, and iptables.
     Wires,
     /// libfaketime, which changes the time that a process sees.
     Clocks,

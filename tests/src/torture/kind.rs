@@ -115,7 +115,8 @@ impl Kind {
         let range = match self {
             Kind::RestartGateway => (0, 0),
             Kind::KillMajority | Kind::KillAll | Kind::PowerCutMajority | Kind::PowerCutAll => (500, 2_500),
-            // Keep the host down for longer than an election takes. A shorter outage would have no effect.
+            // Keep the host down for longer than an election takes. After a shorter outage, the host would be back
+            // before a failover had completed.
             Kind::KillLeader | Kind::Kill | Kind::Stop | Kind::PowerCut => (1_000, 6_000),
             Kind::PauseMajority => (2_000, 5_000),
             Kind::Pause | Kind::Isolate | Kind::CutFromPeers | Kind::OneWay => (3_000, 10_000),
@@ -136,8 +137,8 @@ impl Kind {
     }
 
     /// Returns true if this fault may start only when every replica exists and has caught up. A replica that still lags
-    /// from an earlier fault could lengthen a measured failover. Together with file damage, such a replica could also
-    /// cause data loss.
+    /// from an earlier fault could lengthen a failover that the test measures. If the fault damages another replica's
+    /// files, the lag could even cause data loss.
     pub fn needs_full_replication(self) -> bool {
         matches!(self, Kind::KillLeader | Kind::Damage)
     }

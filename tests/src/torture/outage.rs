@@ -10,8 +10,7 @@ use conclave_workload::history::{Fault, History};
 const AFTERMATH_US: u64 = 5_000_000;
 /// Maximum time after a kill at which a response from the killed host can still arrive.
 const ON_ITS_WAY_US: u64 = 300_000;
-/// Time before a leader kill during which no other fault may have been active. If another fault was active, the
-/// failover is not measured.
+/// The failover after a leader kill is measured only if no other fault was active for this long before the kill.
 const CALM_US: u64 = 2_000_000;
 
 /// A sorted list of measured durations, such as the outage times of one kind of fault.
@@ -80,7 +79,7 @@ pub fn failovers(history: &History, kind: &str) -> Distribution {
     Distribution::of(durations)
 }
 
-/// Times of acknowledged writes of each room, ascending.
+/// Returns, for each room, the times at which its writes were acknowledged, in ascending order.
 fn writes(history: &History) -> Vec<Vec<u64>> {
     let mut writes = vec![Vec::new(); history.rooms.len()];
     for operation in history.operations.iter().filter(|operation| operation.is_write()) {

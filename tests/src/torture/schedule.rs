@@ -11,8 +11,8 @@ use std::time::Duration;
 use super::kind::{Kind, Victims};
 use conclave_workload::dice::Dice;
 
-/// Maximum number of concurrent faults. A cluster of three hosts rarely has this many, because two faults seldom leave
-/// a host free for a third.
+/// Maximum number of concurrent faults. A cluster of three hosts rarely has this many, because two faults usually
+/// occupy all hosts that a third fault could target.
 const MAX_CONCURRENT_FAULTS: usize = 3;
 /// Minimum and maximum interval between the starts of two faults.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(300), Duration::from_millis(2_500));
@@ -32,7 +32,7 @@ pub struct Choice {
 #[derive(Debug, Clone, Default)]
 pub struct Situation {
     pub active: Vec<Choice>,
-    /// Hosts that lead a room.
+    /// Indexes of the hosts that lead the shard of at least one room.
     pub leaders: Vec<usize>,
     /// True if every replica exists and has caught up. The test queries the replicas only if the next fault needs a
     /// fully replicated cluster.

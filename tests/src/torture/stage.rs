@@ -28,7 +28,8 @@ const JUMP_SECONDS: i64 = 2 * 60 * 60;
 /// Time after a fault is healed during which the test still attributes a host's exit to that fault.
 const AFTERMATH: Duration = Duration::from_secs(10);
 /// Maximum random delay between freeing space on a full disk and killing the disk's host. RocksDB checks for free space
-/// every five seconds. With this delay, the kill may come before or after RocksDB notices the space.
+/// every five seconds. This maximum is longer, so the kill comes sometimes before and sometimes after RocksDB notices
+/// the space.
 const KILLED_WITHIN: Duration = Duration::from_secs(8);
 /// Number of lines of each log that a failed run prints.
 const LOG_LINES: usize = 40;

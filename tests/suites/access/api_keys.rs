@@ -1,5 +1,4 @@
-//! Tests API keys: their rotation, that a project's key cannot act outside its project, and tokens that users sign
-//! themselves.
+//! Tests rotating API keys, confining a key to its project, and tokens that users sign themselves with a key.
 
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
@@ -75,8 +74,8 @@ async fn request_sent_after_the_revocation_of_its_key_is_refused(fixture: &Fixtu
     let path = PathAndQuery::from_static(CreateApiKeyRequest::METHOD.path);
     let answer = grpc.client_streaming::<_, _, CreateApiKeyResponse, _>(call, path, MessageCodec::default());
     let revoke_then_send = async {
-        // This round trip gives the gateway time to accept the headers of the `CreateApiKey` call before the key is
-        // revoked.
+        // Make an unrelated call first. It gives the gateway time to accept the headers of the open `CreateApiKey` call
+        // before the key is revoked.
         fixture.caller(&key.text).await?;
         owner.revoke_api_key(request!(RevokeApiKeyRequest { name: &key.name })).await?;
         // The gateway may have ended the call already.
@@ -99,7 +98,7 @@ async fn project_key_cannot_manage_operator_keys(fixture: &Fixture) -> Result<()
 
     ensure!(fixture.caller(&created.key).await?.operator && !fixture.caller(&fixture.key).await?.operator);
     fixture.user(&created.key).await?.list_api_keys(request!(ListApiKeysRequest { parent: OTHER_PROJECT })).await?;
-    // A token does not inherit the operator flag of the key that signs it.
+    // A token that is signed with an operator's API key does not get operator rights.
     let token = Signer::from_key(&created.key)?.sign(json!({}))?;
     refused(fixture.user(&token).await?.list_projects(ListProjectsRequest {}).await, ScopeMissing)
 }
@@ -108,7 +107,7 @@ async fn key_cannot_reach_another_project(fixture: &Fixture) -> Result<()> {
     let owner = fixture.user(&fixture.key).await?;
     let rival = fixture.user(&fixture.other_key).await?;
     let signer = Signer::from_key(&fixture.key)?;
-    // The resource name combines `rival`'s own project with the id of a key from `owner`'s project.
+    // `rival` tries to reach a key of `owner`, by using that key's id under its own project.
     let name = &format!("{OTHER_PROJECT}/apiKeys/{}", signer.key_id);
     refused(rival.rotate_api_key(request!(RotateApiKeyRequest { name: name })).await, KeyNotFound)?;
     refused(rival.revoke_api_key(request!(RevokeApiKeyRequest { name: name })).await, KeyNotFound)?;
@@ -204,7 +203,8 @@ async fn meshagent_key_signs_tokens_without_expiry(fixture: &Fixture) -> Result<
     Ok(())
 }
 
-/// Converts an id in an `ma-` key to a UUID. The id is URL-safe base64 without padding, with `.` in place of `-`.
+/// Converts an id from an API key in MeshAgent's format (prefix `ma-`) to a UUID. The id is URL-safe base64 without
+/// padding, with `.` in place of `-`.
 fn uuid_from_meshagent_id(id: &str) -> Result<String> {
     let bytes = BASE64_URL_SAFE_NO_PAD.decode(id.replace('.', "-"))?;
     let digits = format!("{:032x}", u128::from_be_bytes(bytes[..].try_into()?));

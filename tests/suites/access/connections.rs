@@ -19,7 +19,7 @@ use crate::fixture::{Fixture, refused, seconds};
 pub const ROOM_ID: &str = "office";
 pub const ROOM: &str = "rooms/office";
 
-/// The open connections of one credential. None of them reconnects, except the editors.
+/// Open connections that all use the same credential. Only the Yjs editors reconnect when their connection ends.
 pub struct Connections {
     session: RawSession,
     stream: Streaming<bytes::Bytes>,
@@ -30,8 +30,8 @@ pub struct Connections {
 }
 
 impl Connections {
-    /// Opens the connections on the cluster's own gateway. Opens editors only if `kit` is given. One connection waits
-    /// in a receive call on the queue `queue_id`, which no other receiver may use.
+    /// Opens several kinds of connection to the cluster's main gateway. Connects Yjs editors only if `kit` is given.
+    /// One connection waits in a receive call on the queue `queue_id`, which no other receiver may use.
     pub async fn open(fixture: &Fixture, kit: Option<&Kit>, credential: &str, queue_id: &str) -> Result<Connections> {
         let client = fixture.user(credential).await?;
         let gateway = fixture.cluster.address();
@@ -85,7 +85,8 @@ impl Connections {
         try_join_all(timed).await
     }
 
-    /// Fails unless every connection still works. `owner` sends the item and the message that prove it.
+    /// Fails unless every connection still works. To test the connections, `owner` posts a message and sends a queue
+    /// item, and both must arrive.
     pub async fn assert_still_open(mut self, owner: &Client) -> Result<()> {
         self.session.ask(1, client_frame::Body::GetRoom(request!(GetRoomRequest { name: ROOM })));
         self.session.reply(1).await?.context("session")?;

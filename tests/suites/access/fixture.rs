@@ -28,8 +28,8 @@ pub struct Fixture {
     pub key: String,
     /// An API key of [`OTHER_PROJECT`].
     pub other_key: String,
-    /// Listener that only reserves the port for the issuer URL of the tests' identity providers. No test presents a
-    /// token from that issuer.
+    /// Listener whose only purpose is to reserve a port. The tests' identity providers have that port in their issuer
+    /// URL. No test presents a token from that issuer.
     issuer: TcpListener,
 }
 
@@ -83,7 +83,8 @@ impl Fixture {
         connect_when_accepted(&self.managing_gateway.address, credential).await
     }
 
-    /// Connects to the cluster's own gateway, and waits until that gateway accepts the credential.
+    /// Connects to the cluster's first gateway (not `managing_gateway`), and waits until that gateway accepts the
+    /// credential.
     pub async fn user(&self, credential: &str) -> Result<Client> {
         connect_when_accepted(&self.cluster.address(), credential).await
     }
@@ -93,7 +94,7 @@ impl Fixture {
         RawClient::connect(&self.cluster.address()).await
     }
 
-    /// Calls GetCaller once on the cluster's own gateway.
+    /// Calls `GetCaller` once on the cluster's first gateway (not `managing_gateway`).
     pub async fn caller(&self, credential: &str) -> Result<Caller, ClientError> {
         let client = Client::connect(&self.cluster.address(), credential).await?;
         Ok(client.get_caller(GetCallerRequest {}).await?.caller.unwrap_or_default())

@@ -1,9 +1,9 @@
 //! Calls every method of the public API with every kind of credential.
 //!
 //! The test builds a matrix with one row per method and one column per credential. The rows come from `METHODS`, which
-//! is generated from the protobuf descriptor. All cells of a row send the same request. The valid credential goes last,
-//! so its success also shows that no refused call deleted or used up the data that the request needs. Run with
-//! `--nocapture` to see the matrix as a Markdown table.
+//! is generated from the protobuf descriptor. All cells of a row send the same request. The call with the valid
+//! credential comes last. Its success therefore also shows that the refused calls before it did not delete or use up
+//! the data that the request needs. Run with `--nocapture` to see the matrix as a Markdown table.
 
 use anyhow::{Context, Result, bail, ensure};
 use base64::Engine;
@@ -24,7 +24,8 @@ use crate::fixture::{Fixture, OTHER_PROJECT, PROJECT, PROJECT_ID, create_key, no
 use crate::samples::{self, Sample};
 use crate::signer::{HOUR_SECONDS, Signer};
 
-/// The room to which two credentials of the access matrix are limited: those in the columns "other room" and "invite".
+/// A second room. The credentials in the access matrix's columns "other room" and "invite" are valid only for this
+/// room.
 const OTHER_ROOM: &str = "elsewhere";
 /// Every scope that a participant token can have, except `admin`, which would include most of the others.
 const ALL_SCOPES: &str = "rooms.read rooms.write rooms.list queues.send queues.receive queues.list messaging.broadcast \
@@ -76,16 +77,17 @@ struct Credentials {
     /// A token with [`ALL_SCOPES`] for [`OTHER_ROOM`].
     other_room: String,
     invite: String,
-    /// The credentials that every method refuses, each with its column title and the reason.
+    /// The credentials that every method refuses. Each tuple holds the column title in the access matrix, the
+    /// credential, and the expected error reason.
     always_refused: Vec<(&'static str, String, ErrorReason)>,
 }
 
-/// One call and its expected answer.
+/// One cell of the access matrix: a call with one credential, and the expected answer.
 #[derive(Clone)]
 struct Cell {
     /// The caller's token or key; empty for a call without an `authorization` header.
     credential: String,
-    /// If set, the request is a frame of a session in this room.
+    /// If set, the request is sent as a frame in a session with this room.
     session_room: Option<String>,
     /// `None` if the call must succeed.
     expected: Option<ErrorReason>,
@@ -110,7 +112,8 @@ impl Credentials {
         Ok(Credentials { signer, valid, other_room, invite, always_refused })
     }
 
-    /// Returns the cells of one method with their column titles. A cell that does not apply is `None`.
+    /// Returns one method's row of the access matrix. Each cell is a call with some credential and its expected answer,
+    /// and comes with its column title. A cell is `None` if its column does not apply to the method.
     fn row(
         &self,
         fixture: &Fixture,
@@ -134,8 +137,8 @@ impl Credentials {
         let short_frame = short_call.clone().filter(|_| is_frame).map(|cell| cell.sent_in_session(room));
         let other_room_frame =
             Cell::new(&self.other_room, Some(OtherRoom)).sent_in_session(&format!("rooms/{OTHER_ROOM}"));
-        // A caller whose credential is an invite may only call the method that describes the caller. Even RedeemInvite
-        // is refused here, because the sample request names a different room than the invite.
+        // With an invite as its credential, a client may only call the method that reports who the caller is. Even
+        // RedeemInvite is refused in this test, because the sample request names a room other than the invite's room.
         let describes_caller = method.kind == Kind::Project && method.scope == Scope::None;
         let operator_reason = (method.kind != Kind::Project).then_some(ScopeMissing);
 
@@ -156,7 +159,8 @@ impl Credentials {
         Ok(row)
     }
 
-    /// Returns the strongest credential that lacks `scope`, or `None` if the request needs no scope.
+    /// Returns a credential with as many permissions as possible, but without `scope`. Returns `None` if `scope` is
+    /// `Scope::None`.
     fn strongest_credential_without_scope(&self, fixture: &Fixture, scope: Scope) -> Result<Option<String>> {
         let (removed, added) = match scope {
             Scope::None => return Ok(None),
@@ -176,7 +180,7 @@ impl Credentials {
             Scope::SyncWrite => ("sync", Some("sync.read=*")),
             Scope::StateRead => ("state", None),
             Scope::StateWrite => ("state", Some("state.read=*")),
-            // `admin` includes neither `secrets` nor `keys`.
+            // The scope `admin` includes neither the scope `secrets` nor the scope `keys`.
             Scope::SecretsRead => ("secrets", Some("admin")),
             Scope::SecretsWrite => ("secrets", Some("secrets.read=*")),
             Scope::Keys => ("keys", Some("admin")),

@@ -21,9 +21,10 @@ use crate::signer::Signer;
 
 /// The documented time within which a revocation ends open connections.
 const LIMIT: Duration = Duration::from_secs(2);
-/// Time after which the test stops waiting for a connection to end.
+/// Time after which the test stops waiting for a revocation to end a connection.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(15);
-/// The gateway's `min_socket_age`: the gateway delays the close of a younger WebSocket, to slow down reconnects.
+/// The gateway's `min_socket_age`. The gateway does not close a WebSocket until it has been open this long, to slow
+/// down reconnects.
 const MIN_SOCKET_AGE: Duration = Duration::from_secs(5);
 /// Allowance for rounding when the test converts a key's expiry time from the wall clock to an `Instant`.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(100);
@@ -50,7 +51,7 @@ async fn revocation_ends_connections_on_other_gateway_even_after_restart_or_with
     .await
 }
 
-/// A credential together with the request that ends it.
+/// A credential together with the request that revokes it.
 struct Victim {
     way: &'static str,
     credential: String,
@@ -74,7 +75,8 @@ async fn revoke_in_every_way(fixture: &Fixture, kit: Option<&Kit>, stage: &str) 
         Connections::open(fixture, kit, &victim.credential, &format!("{stage}-{}", victim.way)).await
     });
     let connections = try_join_all(opening).await?;
-    // The bystander's token has the same key and participant as the revoked token.
+    // This token is not revoked, although it has the same signing key and participant as the token that will be
+    // revoked.
     let bystander = Signer::from_key(&fixture.key)?.sign(json!({"jti": "bystander"}))?;
     let bystander = Connections::open(fixture, kit, &bystander, stage).await?;
     let opened = Instant::now();
@@ -130,7 +132,8 @@ async fn create_credentials_to_revoke(fixture: &Fixture, owner: &Client, stage: 
     ])
 }
 
-/// Revokes a credential, and checks that its connections end neither too early nor too late.
+/// Revokes a credential, and checks that the connections that use it end within `LIMIT`. If a key is rotated, also
+/// checks that they stay open for as long as the old key is still valid.
 #[expect(clippy::print_stdout, reason = "the times are a result that people read")]
 async fn measure(owner: &Client, revocation: Revocation, mut connections: Connections, title: &str) -> Result<()> {
     let asked = Instant::now();
@@ -147,8 +150,8 @@ async fn measure(owner: &Client, revocation: Revocation, mut connections: Connec
 }
 
 impl Revocation {
-    /// Sends the revocation request, and returns the time from which the credential is revoked. That is the time of the
-    /// response, except for a key rotation, where it is the old key's end time.
+    /// Sends the revocation request, and returns the time at which the credential becomes invalid. For a key rotation,
+    /// that is when the old key expires. Otherwise it is when the response arrives.
     async fn send(self, owner: &Client) -> Result<Instant> {
         match self {
             Revocation::Key(request) => owner.call(request).await.map(|_| ())?,

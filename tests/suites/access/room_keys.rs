@@ -1,5 +1,5 @@
-//! Tests that room keys and invites can imitate the credential formats of other products: the room, agent and view
-//! tokens of sync.parc.land, and the `mc_` keys and `mc_inv_` invites that AI agents use.
+//! Tests that room keys and invites can imitate the credential formats of other products. One is sync.parc.land, with
+//! its room, agent and view tokens. The other formats are the `mc_` keys and `mc_inv_` invites that AI agents use.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
@@ -106,8 +106,8 @@ async fn recreated_room_refuses_old_keys(fixture: &Fixture, owner: &Client) -> R
     let old = fixture.user(&owner.create_room_key(create_key.clone()).await?.key).await?;
     owner.delete_room(request!(DeleteRoomRequest { name: room })).await?;
     eventually("the room again", create_room).await?;
-    // The old and the new key both have the first key number of a room with this name. Only the uid of the room, which
-    // changed when the room was recreated, tells them apart.
+    // The old and the new key have the same room name and the same number, because each is the first key of its room.
+    // They differ only in the room's uid, which changed when the room was recreated.
     let new = fixture.user(&owner.create_room_key(create_key).await?.key).await?;
     new.get_room(request!(GetRoomRequest { name: room })).await?;
     refused(old.get_room(request!(GetRoomRequest { name: room })).await, TokenRevoked)

@@ -9,23 +9,25 @@ use conclave_proto::v1::*;
 
 use crate::fixture::{Fixture, PROJECT, PROJECT_ID, create_key};
 
-/// A request that succeeds once, if the credential allows it.
+/// A valid request for one API method. It succeeds the first time that it is sent with a credential that allows it.
 pub struct Sample {
     method: &'static str,
     pub request: Bytes,
-    /// The scope that this request needs. Differs from the method's scope only if that is `Scope::ByRequest`.
+    /// The scope that this request needs. Equals the scope that the method declares, unless the method declares
+    /// `Scope::ByRequest`.
     pub scope: Scope,
     /// True if the request addresses a room that must exist already.
     pub needs_existing_room: bool,
-    /// A name that the response lists if the caller may read it. Set only for list methods that omit forbidden names
-    /// instead of refusing the call.
+    /// A resource name that appears in the response if the caller may read that resource. Set only for list methods
+    /// that omit forbidden resources instead of refusing the call.
     pub filtered_name: Option<&'static str>,
 }
 
-/// Creates `room` and the data that `method` needs, and returns a valid request. Fails if the method has no sample.
+/// Creates `room` and the data that `method` needs, and returns a valid request for `method`. Fails if this file
+/// defines no sample request for it.
 pub async fn prepare(fixture: &Fixture, client: &Client, method: &Method, room: &str) -> Result<Sample> {
-    // Put the project's id into the room's metadata. The access test can then detect this room in a response to a
-    // caller from another project.
+    // Put the project's id into the room's metadata. If this room leaks to a caller from another project, the access
+    // test finds the id in the response.
     let metadata = [("project".to_owned(), PROJECT_ID.to_owned())];
     client.create_room(request!(CreateRoomRequest { name: room, metadata: metadata })).await?;
     let samples = match method.path.trim_start_matches("/conclave.v1.").split('/').next().unwrap_or_default() {

@@ -40,7 +40,8 @@ impl Signer {
         Ok(jsonwebtoken::encode(&header, &claims, &EncodingKey::from_secret(self.secret.as_bytes()))?)
     }
 
-    /// Signs a token for `ada` with these scopes. Unlike [`Signer::sign`], uses Conclave's code to write the grants.
+    /// Signs a token with these scopes for the test participant `ada`. Unlike [`Signer::sign`], uses Conclave's own
+    /// code to encode the token's permissions.
     pub fn sign_with_scopes(&self, rooms: AccessibleRooms, scopes: &[&str]) -> Result<String> {
         let (kid, secret) = (self.key_id.clone(), self.secret.as_bytes().into());
         let key = TokenKey { kid, project: PROJECT_ID.parse()?, secret };

@@ -26,7 +26,7 @@ impl Bystander {
         Ok(Bystander { client, stop, sending: tokio::spawn(send_items_until_stopped(session, stopped)) })
     }
 
-    /// Checks that every sent item is in the queue, once and in order, and that the session never lost its stream.
+    /// Checks that every sent item is in the queue, once and in order, and that the session never had to reconnect.
     pub async fn finish(self) -> Result<()> {
         let _ = self.stop.send(());
         let (session, sent) = self.sending.await??;

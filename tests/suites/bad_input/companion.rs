@@ -15,7 +15,8 @@ use tokio::task::JoinHandle;
 use super::place::ROOM;
 
 const DOCUMENT: &str = "rooms/here/documents/companions";
-/// Message type that distinguishes the writer's messages from those of the test cases.
+/// Type of the messages that this module's well-behaved writer posts. It distinguishes them from the messages of the
+/// bad-input cases.
 const TYPE: &str = "companion";
 
 pub struct Companions {

@@ -23,7 +23,7 @@ pub fn invalid(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::FieldInvalid).with("field", field)
 }
 
-/// Expects the error for an invalid name.
+/// Returns the error that a test expects when the request's `field` holds an invalid name.
 pub fn invalid_name_error(field: &str) -> Expected {
     refused(Code::InvalidArgument, ErrorReason::NameInvalid).with("field", field)
 }

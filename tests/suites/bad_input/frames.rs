@@ -34,8 +34,8 @@ pub struct Case {
 enum Outcome {
     /// The stream ends with this error.
     Ends(Expected),
-    /// The request (the frame with sequence number 1) gets this error. The stream stays open, and the next request
-    /// succeeds.
+    /// The server answers the invalid request (the frame with sequence number 1) with this error. The stream stays
+    /// open, and the next request succeeds.
     Answers(Expected),
 }
 
@@ -166,7 +166,7 @@ fn malformed(place: &Fixture) -> Vec<Case> {
         ends("a frame with two bodies", [ping.clone(), ping].concat()),
         // The frame's body is protobuf field 21, `send_items`, and contains a malformed item.
         ends("a frame with a malformed request", vec![0x08, 0x01, 0xaa, 0x01, 0x04, 0x12, 0x02, 0xff, 0xff]),
-        // The frame's body is the unknown protobuf field 59, which simulates a durable request from a future protocol
+        // The frame's body is the unknown protobuf field 59, which simulates a write request from a future protocol
         // version.
         ends("a frame with an unknown durable body", vec![0x08, 0x01, 0xda, 0x03, 0x03, 1, 2, 3]),
         // The frame's body is the unknown protobuf field 90, which simulates a read request from a future protocol

@@ -1,9 +1,9 @@
 //! Tests of bad input: each mistake gets an error status with a reason, and other clients are not affected.
 //!
-//! All cases run in sequence, over one connection to one cluster of real processes. Well-behaved clients work
-//! meanwhile: one (the bystander) in another room, and two (the companions) in the same room as the cases. At the end,
-//! every process must be alive, no log may contain an unexpected warning, and the well-behaved clients must have lost
-//! nothing.
+//! All cases run in sequence, over one connection to one cluster of real processes. Three well-behaved clients work at
+//! the same time. The "bystander" uses another room, and the two "companions" use the same room as the cases. At the
+//! end, every process must be alive, no log may contain an unexpected warning, and the well-behaved clients must have
+//! lost nothing.
 //!
 //! [`calls`] is a table of invalid calls and [`frames`] a table of invalid session frames. Cases with several steps are
 //! in the module [`scenarios`].

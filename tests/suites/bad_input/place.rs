@@ -20,7 +20,7 @@ pub const ROOM: &str = "rooms/here";
 /// A queue that exists and holds one item that is never received.
 pub const QUEUE: &str = "rooms/here/queues/jobs";
 pub const OTHER_ROOM: &str = "rooms/elsewhere";
-/// A document that exists and holds one letter. The room has a second document, `other`.
+/// A document that exists and holds one character. The room has a second document, `other`.
 pub const DOCUMENT: &str = "rooms/here/documents/drafts/paper.md";
 const OTHER_DOCUMENT: &str = "rooms/here/documents/other";
 

@@ -189,7 +189,8 @@ async fn too_many_unacknowledged_frames_are_refused(place: &Fixture) -> Result<(
         served(&mut session, sequence).await?;
     }
     exceeds(&mut session, last + 1).await?;
-    // Acknowledging the replies frees the session's flow-control window, so the next request succeeds.
+    // Acknowledging the replies brings the session back below its limit of unacknowledged requests, so the next request
+    // succeeds.
     acknowledging(&mut session, last + 2, last + 1, Body::SendItems(send(queue, 1)));
     served(&mut session, last + 2).await
 }

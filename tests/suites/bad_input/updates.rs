@@ -2,8 +2,8 @@
 //!
 //! Passed directly to yrs (the Rust port of Yjs), the worst of these inputs have the following effects:
 //! - Deep nesting overflows the stack, which ends the process.
-//! - Seven bytes with a huge element count make yrs reserve half a gigabyte.
-//! - Seven bytes can encode a range of 2^31 elements.
+//! - A seven-byte input that declares a huge element count makes yrs reserve half a gigabyte.
+//! - Another seven-byte input stands for a range of 2^31 elements.
 
 use bytes::Bytes;
 use conclave_types::limits::{MAX_UPDATE_BYTES, MAX_UPDATE_CLIENTS};

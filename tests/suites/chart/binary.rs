@@ -65,9 +65,9 @@ fn the_binary_accepts_the_settings_in_the_manifests() -> Result<()> {
     fs::write(&token, CLUSTER_TOKEN)?;
     for case in CASES.into_iter().chain([GENERATED]) {
         let manifests = kit.manifests(&["--values", &values(case)])?;
-        // Give each process a flag that makes it fail only after it has accepted its settings. The host gets a data
-        // folder that it cannot open, and the gateway gets an address that it cannot bind. If a process fails with that
-        // particular error, its settings were valid.
+        // Give each process a flag that makes it fail, but only after it has accepted its settings. The host gets a
+        // data folder that it cannot open, and the gateway gets an address that it cannot bind. If a process fails for
+        // that planned reason, its settings were valid.
         for (name, flags, stopped_by) in [
             ("host", ["--listen=127.0.0.1:0", "--data=/dev/null/data"], "/dev/null/data"),
             ("gateway", ["--listen=192.0.2.1:7080", "--log=info"], "cannot listen on 192.0.2.1:7080"),

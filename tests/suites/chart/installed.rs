@@ -29,21 +29,22 @@ impl Installed {
         Ok(installed)
     }
 
-    /// Starts a fake Kubernetes API server that serves these manifests. Their temporary file may be deleted on return,
-    /// because the server reads it before it prints its address.
+    /// Starts a fake Kubernetes API server that serves these manifests. The server gets them in a temporary file, which
+    /// is deleted on return. That is safe, because this function waits for the server to print its address, and the
+    /// server reads the file first.
     pub fn holding(kit: &Kit, manifests: &[Value]) -> Result<Installed> {
         let file = NamedTempFile::new()?;
         fs::write(file.path(), manifests.iter().map(Value::to_string).collect::<Vec<_>>().join("\n---\n"))?;
         Installed::start(kit, file.path())
     }
 
-    /// Renders the manifests of an installation against the mock server.
+    /// Renders the manifests of a Helm installation, using the mock Kubernetes API server as the cluster.
     pub fn install(&self, kit: &Kit, arguments: &[&str]) -> Result<String> {
         let server = ["--dry-run=server", "--disable-openapi-validation", "--kube-apiserver", self.address.trim()];
         kit.render(&[&server[..], arguments].concat())
     }
 
-    /// Renders the manifests of an upgrade against the mock server.
+    /// Renders the manifests of a Helm upgrade. Helm reads the installed objects from the mock Kubernetes API server.
     pub fn upgrade(&self, kit: &Kit, arguments: &[&str]) -> Result<String> {
         self.install(kit, &[&["--is-upgrade"], arguments].concat())
     }

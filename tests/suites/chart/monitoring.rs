@@ -28,7 +28,7 @@ tests:
         exp_samples: [{labels: '{}', value: 5}]
 "#;
 
-/// Returns the rule file that the chart installs for five hosts.
+/// Returns the Prometheus rules that the Helm chart installs for a cluster of five hosts.
 fn installed_rules(kit: &Kit) -> Result<Value> {
     let manifests = kit.manifests(&["--set", "monitoring.prometheusRule.enabled=true,hosts.count=5"])?;
     Ok(manifests_of_kind(&manifests, "PrometheusRule").first().context("no rules")?["spec"].clone())

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use crate::kit::{golden, kit, values};
 use crate::manifest::{elements, manifests_of_kind, named};
 
-/// Returns a NetworkPolicy peer that selects all pods of the Helm release. `name` is the name of the release's chart.
+/// Returns a NetworkPolicy peer that selects all pods of the Helm release `conclave`. `name` is the chart's name, which
+/// the pods have as a label.
 fn helm_release_pod_selector(name: &str) -> Value {
     let labels = json!({ "app.kubernetes.io/name": name, "app.kubernetes.io/instance": "conclave" });
     json!({ "podSelector": { "matchLabels": labels } })

@@ -1,4 +1,5 @@
-//! Checks the archive that `helm package` makes, which `cargo xtask package-kubernetes` ships.
+//! Checks the chart archive that `helm package` makes. `cargo xtask package-kubernetes` builds the same archive for
+//! users.
 
 use std::fs;
 use std::process::Command;
@@ -15,7 +16,8 @@ fn packaged_chart_renders_the_same_manifests_as_its_folder() -> Result<()> {
     let archive = fs::read_dir(folder.path())?.next().context("helm package made no file")??.path();
     ensure!(archive.extension().is_some_and(|extension| extension == "tgz"), "{}", archive.display());
 
-    // These values make the chart render its non-template files: scripts, alert rules and dashboards.
+    // With these Helm values, the manifests include all files of the chart that are not templates: scripts, alert rules
+    // and dashboards.
     let everything = values("everything");
     let arguments = ["--values", &everything, "--set", "monitoring.dashboards.enabled=true"];
     let mut template = Command::new(&kit.helm);

@@ -27,7 +27,7 @@ fn founders(manifests: &[Value]) -> Result<usize> {
     Ok(variable.context("no initial hosts")?.1.split(',').count())
 }
 
-/// Returns the volume claims that `count` hosts leave behind.
+/// Returns the PersistentVolumeClaims that remain in Kubernetes after `count` hosts have run.
 fn claims(count: usize) -> Vec<Value> {
     let name = |ordinal| format!("data-conclave-host-{ordinal}");
     let claim = |name| json!({ "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": name } });
@@ -120,8 +120,8 @@ fn hook_pods_pass_the_network_policy_and_match_no_service_or_budget() -> Result<
     Ok(())
 }
 
-/// Stands in for the binary. `status` lists `$MEMBERS` hosts, or fails if that number is 0. `node` prints its arguments,
-/// and refuses to drain host 2.
+/// A shell function that stands in for the `conclave` binary. Its subcommand `status` lists `$MEMBERS` hosts, or fails
+/// if that number is 0. Its subcommand `node` prints its arguments, and refuses to drain host 2.
 const FAKE_CONCLAVE: &str = r#"conclave() {
     if [ "$1" = status ]; then [ "$MEMBERS" != 0 ] && seq --format 'h-%g.hosts:7100 serving' 0 $((MEMBERS - 1)); return; fi
     shift
@@ -133,7 +133,8 @@ const FAKE_CONCLAVE: &str = r#"conclave() {
 #[test]
 fn hook_scripts_drain_resume_and_remove_only_the_hosts_that_change() -> Result<()> {
     // Each row has a script, three host counts, the expected `conclave node` calls, and whether the script succeeds.
-    // The counts are the hosts in the cluster, the hosts that Helm has installed, and the hosts wanted.
+    // The three counts are the hosts now in the cluster, the hosts in the installed Helm release, and the hosts in the
+    // new release.
     for (script, counts, calls, succeeds) in [
         ("before", [3, 3, 3], "", true),
         ("before", [3, 3, 5], "resume --if-known h-3 h-4\n", true),

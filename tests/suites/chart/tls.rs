@@ -18,7 +18,8 @@ fn generated_certificates_are_valid_only_for_their_own_names() -> Result<()> {
         let secret = named(&manifests, "Secret", &format!("conclave-{owner}-generated-tls"))?;
         write_secret(secret, &folder.path().join(owner))?;
     }
-    // Each row has the owner of a certificate, the owner of the ca.crt to verify it with, and arguments for openssl.
+    // Each row names a Secret whose certificate is checked, and a Secret whose `ca.crt` verifies that certificate. The
+    // arguments for openssl and the expected result follow.
     for (owner, verifier, check, is_valid) in [
         ("host-0", "gateway-node", "-purpose sslserver -verify_hostname conclave-host-0.conclave-hosts", true),
         ("host-2", "host-0", "-purpose sslserver -verify_hostname conclave-host-2.conclave-hosts", true),

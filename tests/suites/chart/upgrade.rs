@@ -21,7 +21,8 @@ fn helm_upgrade_refuses_changes_to_immutable_settings() -> Result<()> {
     let installed = Installed::start(kit, &manifest)?;
     ensure!(installed.upgrade(kit, &[])? == first, "an upgrade without changes changes something");
     installed.upgrade(kit, &["--set", "gateways.count=5"])?;
-    // Kubernetes normalises 10240Mi to 10Gi, the installed size. The chart must therefore accept this upgrade.
+    // 10240Mi equals 10Gi, the size that is already installed. The volume size therefore does not change, and the chart
+    // must accept this upgrade.
     installed.upgrade(kit, &["--set", "hosts.storage.size=10240Mi"])?;
     for (change, named) in [
         ("hosts.founders=5", "hosts.founders: the cluster was founded by 3 hosts"),

@@ -1,7 +1,7 @@
 //! Functions that falsify a valid history (the recorded requests and responses of a test load). Each function simulates
 //! one bug in the cluster.
 //!
-//! A function returns `None` if the history lacks the kind of operation that the function changes.
+//! Each function returns `None` if the history contains no operation of the kind that it falsifies.
 
 use conclave_workload::history::{
     AckResult, Answer, Call, DeadLetter, DeadLetterReason, Delivery, Failure, History, ItemOptions, Operation, Outcome,
@@ -148,12 +148,13 @@ fn make_delivery_exceed_max_attempts(history: &mut History) -> Option<()> {
         _ => None,
     })?;
     // Not every delivery counts towards `max_attempts`, so the checker allows up to `max_attempts` × 9 deliveries of an
-    // item. Set the delivery's number just above that limit.
+    // item. Set this delivery's attempt number just above that limit, so that the checker must report it.
     received.delivery.attempt = most * 9 + 1;
     Some(())
 }
 
-/// Rewrites the history as if all items had been sent to one group.
+/// Rewrites the history as if all queue items had been sent in the same item group, whose items must be delivered in
+/// order.
 fn put_all_items_in_one_group(history: &mut History) -> Option<()> {
     change_all_item_options(history, |options| (options.group, options.delay_ms) = (Some(1), 0))
 }

@@ -14,7 +14,8 @@ const WATCHERS: &str = "watchers get each commit once, in one batch";
 const LEASES: &str = "a worker that lost its lease cannot commit";
 const RESULTS: &str = "each acknowledged item has one result";
 
-/// Each mutation with its description and the invariant that must catch it.
+/// All ways to falsify a history. Each has a description, the invariant that must catch it, and the function that
+/// alters the history.
 pub const ALL: [(&str, &str, Falsify); 10] = [
     ("a refused commit took effect", EFFECTS, mark_applied_commit_as_refused),
     ("a refused commit left its item in the queue", EFFECTS, count_one_more_sent_item),

@@ -1,7 +1,7 @@
 //! Mutations of the key-value state in a valid history, each simulating a bug in the cluster.
 //!
-//! The mutations change only the first room. That room keeps its whole history of changes, so the checker skips no
-//! comparison there.
+//! The mutations change only the first room. That room never drops old changes from its history, so the checker has the
+//! data for all of its checks.
 
 use conclave_workload::history::{Answer, Call, ChangeKind, EntryChange, History, Operation, Outcome};
 

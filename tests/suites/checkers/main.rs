@@ -22,8 +22,8 @@ const ROOMS: usize = 2;
 /// Minimum number of operations of each kind that the history must contain. The test load performs this many within a
 /// few seconds.
 const OPERATIONS: u64 = 40;
-/// Minimum number of times that each rare event of key-value state and commits must occur, such as an expiry or a lost
-/// lease.
+/// Minimum number of times that each kind of rare event must occur in the workloads for key-value state and commits.
+/// Examples are an expired entry and a lost lease.
 const RARE_EVENTS: u64 = 2;
 
 /// Runs the load on a cluster without faults and returns the history.

@@ -1,10 +1,11 @@
 //! Passes items through a chain of three worker stages while workers, hosts and gateways are killed.
 //!
-//! A worker adds 1 to the item's result in the commit that acknowledges the item and sends it to the next stage. A lost
-//! commit therefore leaves a result missing, and a repeated commit leaves a result above 1.
+//! Each item has one counter per stage in the room's key-value state. A worker uses a single commit to add 1 to that
+//! counter, acknowledge the item and send it to the next stage. A lost commit therefore leaves a counter missing, and a
+//! repeated commit leaves a counter above 1.
 //!
-//! The test sends the items in portions, and kills processes once per portion, when the last stage starts on that
-//! portion. The kills thus follow the progress of the work, however fast the machine is.
+//! The test sends the items in batches. Each time the last stage starts on a new batch, the test kills processes. The
+//! kills are thus spread over the work in the same way on fast and slow machines.
 
 mod results;
 mod worker;
@@ -25,20 +26,22 @@ use conclave_workload::patience::eventually;
 use crate::{ROOM, ROOM_ID, WITHIN, with_room};
 use worker::{Assignment, Workers};
 
-/// Name of the test below. A worker process is this executable, started with only that test.
+/// Name of the test below. The test starts each worker process by running its own executable again, with this name as
+/// the test filter.
 const TEST: &str = "chain::each_result_exists_once_although_workers_hosts_and_gateways_are_killed";
-/// Environment variable with the number of items.
+/// Name of the environment variable that sets how many items the test sends through the chain of queues.
 const ITEMS: &str = "CONCLAVE_CHAIN_ITEMS";
 const DEFAULT_ITEMS: u64 = 2_000;
-/// Smallest number of items that keeps the workers busy during every kill.
+/// Minimum number of items. With fewer items, the workers could be idle when the test kills a process.
 const FEWEST_ITEMS: u64 = 1_000;
 const STAGES: usize = 3;
-/// Smallest number of portions, which gives three kills of each kind. A long run has more portions.
+/// Minimum number of portions in which the test sends the items. The test kills processes once per portion, so this
+/// gives three kills each of workers, hosts and gateways. A long run has more portions.
 const FEWEST_PORTIONS: u64 = 9;
 const LARGEST_PORTION: u64 = 3_000;
-/// Time that each item adds to the test's base time limit, `WITHIN`.
+/// Extra time per item that is added to the test's base time limit, `WITHIN`.
 const TIME_PER_ITEM: Duration = Duration::from_millis(4);
-/// Time without a finished item after which the last worker stage counts as stuck.
+/// The last stage of workers counts as stuck if it finishes no item for this long.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(10);
 /// Number of deliveries after which an item is dead-lettered. It is above the default of 10, because the short leases
@@ -85,8 +88,8 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
     let begun = Instant::now();
     for (portion, kill) in (0..portions).zip(Kill::ALL.into_iter().cycle()) {
         let (first, end) = (items * portion / portions, items * (portion + 1) / portions);
-        // Look the leader up before sending this portion of the items. During a later lookup, the workers could finish
-        // a small portion, and the kill would interrupt no work.
+        // Find the leader before sending this portion of the items. If the lookup came after the send, the workers
+        // could finish a small portion in the meantime. The kill below would then interrupt no work.
         let leader = cluster.leader_of(ROOM_ID).await?;
         send_items(client, first..end).await?;
         let finished = wait_for_last_stage_acks(client, &mut workers, first + 1).await?;
@@ -112,7 +115,8 @@ async fn run(cluster: &mut Cluster, client: &Client, items: u64) -> Result<()> {
     evidence.check()
 }
 
-/// Creates the queue of each stage, and raises the room's entry limit so that all results fit.
+/// Creates the input queue of each processing stage. Also raises the room's limit on state entries, so that the results
+/// of all stages fit.
 async fn prepare_room(client: &Client, items: u64) -> Result<()> {
     let limits = Some(StateLimits { max_entries: DEFAULT_MAX_ENTRIES + items * STAGES as u64, ..Default::default() });
     client
@@ -127,7 +131,8 @@ async fn prepare_room(client: &Client, items: u64) -> Result<()> {
     Ok(())
 }
 
-/// Sends the items with the given numbers to the first stage. Request ids make the retries after a kill safe.
+/// Sends the items with the given numbers to the queue of the first worker stage. Each send has a request id, so
+/// retrying it after a killed host or gateway adds no duplicates.
 async fn send_items(client: &Client, numbers: std::ops::Range<u64>) -> Result<()> {
     // The leading zeros make the keys of the results sort by item number.
     let item = |number: &u64| NewItem { body: format!("{number:08}").into(), ..Default::default() };

@@ -21,10 +21,10 @@ use conclave_workload::patience::eventually;
 use crate::{HOSTS, ROOM, ROOM_ID, WITHIN, commit_of, with_room};
 
 const DOCUMENTS: usize = MAX_DOCUMENTS_PER_ROOM as usize;
-/// Size of each value and message. 128 of them come close to the 512 KiB that a commit may have.
+/// Size of each value and message. A commit with 128 such payloads comes close to the size limit of 512 KiB.
 const PAYLOAD_BYTES: usize = 4_000;
-/// Number of items in each send. A commit with the maximum number of such sends touches exactly the maximum number of
-/// records.
+/// Number of items in each write that sends to a queue. It is chosen so that a commit of `MAX_COMMIT_WRITES` such
+/// writes touches exactly `MAX_COMMIT_RECORDS` records.
 const ITEMS_PER_SEND: usize = MAX_COMMIT_RECORDS / MAX_COMMIT_WRITES;
 const QUEUE: &str = "queues/jobs";
 
@@ -68,7 +68,8 @@ async fn commit_128_writes(client: &Client, what: &str, write: impl FnMut(usize)
     Ok(())
 }
 
-/// Commits puts, additions, deletions and posts. Only the 128 counters remain in the state.
+/// Makes four commits of 128 writes each: puts, additions to counters, deletions of the entries that were put, and
+/// message posts. Afterwards only the 128 counters remain in the key-value state.
 async fn commit_state_writes_and_messages(client: &Client) -> Result<()> {
     let payload = Bytes::from(vec![b'x'; PAYLOAD_BYTES]);
     let value_name = |number| format!("state/values/{number}");
@@ -123,8 +124,9 @@ async fn receive(client: &Client, count: usize) -> Result<Vec<DeliveryId>> {
     Ok(received)
 }
 
-/// Checks that a commit is refused at the write that would exceed the room's document limit. The commit first puts a
-/// state entry, and that write must be undone. [`require_expected_content`] checks this by counting the entries.
+/// Checks that a commit is refused if its second write would exceed the room's document limit. The commit's first write
+/// puts a state entry, which must be rolled back. [`require_expected_content`] checks the rollback by counting the
+/// entries.
 async fn require_refusal_of_new_document(client: &Client, update: &Bytes) -> Result<()> {
     let put = Kind::PutEntry(PutEntryRequest { name: "state/refused".to_owned(), ..Default::default() });
     match client.commit(commit_of([put, push(DOCUMENTS, update)])).await {

@@ -1,5 +1,5 @@
-//! Checks commits on a cluster of real processes: exactly-once effects while processes are killed, commits into a
-//! document in which people type, and commits in a room at its limits.
+//! Checks commits on a cluster of real processes. The tests cover exactly-once effects while processes are killed,
+//! commits to a document that editors are changing at the same time, and commits in a room that has reached its limits.
 //!
 //! `cargo xtask chain --items N` runs the test in [`chain`] with N items.
 
@@ -22,7 +22,8 @@ const HOSTS: usize = 3;
 /// Id and resource name of the room that every test uses.
 const ROOM_ID: &str = "commits";
 const ROOM: &str = "rooms/commits";
-/// Time limit of a test at its default size, far above the normal duration.
+/// Base time limit of a test, far above its normal duration. A test with a configurable amount of work adds to this
+/// limit.
 const WITHIN: Duration = Duration::from_secs(180);
 
 /// Lock held by the running test. Two clusters at once on two cores would slow each other down until leases expire.

@@ -1,5 +1,5 @@
-//! Tests commits that update a document while ten editors type in it. `cargo xtask bench commit typing` measures a
-//! longer run.
+//! Tests commits that update a document while ten editors type in it. `cargo xtask bench commit typing` runs the same
+//! scenario for longer, as a benchmark.
 
 use std::time::Duration;
 

@@ -80,7 +80,7 @@ fn newest_wal_file(site: &Site) -> Result<PathBuf> {
     logs.max_by_key(written).context("the store has no log")
 }
 
-/// Flips a bit in the middle of the log's records, which start after a header block.
+/// Flips a bit in the newest WAL file, in the middle of the records that follow the file's header block.
 fn corrupt(site: &Site) -> Result<()> {
     const HEADER_BLOCK: usize = 4096;
     let log = newest_wal_file(site)?;
@@ -91,7 +91,7 @@ fn corrupt(site: &Site) -> Result<()> {
     Ok(std::fs::write(&log, bytes)?)
 }
 
-/// Waits until the host uses a new store, restarting the host whenever it exits.
+/// Waits until the host `VICTIM` has replaced its damaged store with a new one. Restarts the host whenever it exits.
 async fn replaced(site: &mut Site) -> Result<()> {
     let site = tokio::sync::Mutex::new(site);
     let look = || async {

@@ -1,4 +1,5 @@
-//! Crash tests for the first second of a cluster, in which each host writes its identity, its store and its first logs.
+//! Tests crashes during the first second of a new cluster. In that second, each host writes its identity file, creates
+//! its store and starts its Raft logs.
 
 use std::time::Duration;
 
@@ -12,19 +13,20 @@ use tokio::time::{interval, sleep, timeout};
 
 use super::{ALL, ROOM, layout_with_disk_images};
 
-/// Number of clusters to found. Each gets one power cut.
+/// Number of power cuts to test. Each cut hits a new cluster while that cluster is being founded.
 const CUTS: u64 = 4;
 const CUTS_VARIABLE: &str = "CONCLAVE_FOUNDING_CUTS";
-/// Maximum random delay from a step of the founding to the power cut. It is about the time between two steps.
+/// Maximum of the random delay between a step of cluster creation and the power cut. Consecutive steps are about this
+/// far apart.
 const LONGEST_DELAY: Duration = Duration::from_millis(120);
-/// Time that each power cut adds to the test's timeout. It is longer than any single wait in the test, so a stuck wait
-/// fails with its own error before the whole test times out.
+/// The test's timeout grows by this much for each power cut. The value is longer than any single wait in the test, so a
+/// stuck wait fails with its own error before the whole test times out.
 const CUT_WITHIN: Duration = Duration::from_secs(90);
 
 /// A step in the creation of a cluster that a test can observe in a host's files or log.
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    /// A file of this name is in the data folder.
+    /// The host has written a file of this name to its data folder.
     Wrote(&'static str),
     Logged(&'static str),
 }
@@ -56,7 +58,8 @@ fn a_power_cut_during_the_founding_leaves_a_cluster_that_comes_up() {
 
 async fn cut_power_and_restart(site: &mut Site, step: Step, delay: Duration) -> Result<()> {
     timeout(READY_WITHIN, wait_until_any_host_reaches(site, step)).await.context("no host reached the step")?;
-    // This sleep only delays the fault to a random moment. It does not wait for a condition.
+    // Let the power cut hit at a random moment after the step. The test does not rely on anything happening during this
+    // sleep.
     sleep(delay).await;
     site.cut_power(&ALL)?;
     ALL.into_iter().try_for_each(|host| site.start_host(host))?;

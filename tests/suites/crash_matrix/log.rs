@@ -69,7 +69,7 @@ fn power_cut_before_vote_sync_loses_no_acknowledged_write() {
             let leader = site.cluster().leader_of(ROOM).await?;
             site.kill_host(leader)?;
             // Wait until the host `VICTIM` pauses at its crash point, while writing its Raft vote. That host is sure to
-            // vote: with the leader down, a candidate needs both remaining hosts.
+            // vote: with one of three hosts down, a candidate needs the votes of both remaining hosts.
             site.stopped(VICTIM).await?;
             site.cut_power(&[VICTIM])?;
             site.start_without_crash_point(VICTIM)?;
@@ -96,8 +96,8 @@ fn unsynced_applied_entries_are_reapplied_after_a_power_cut() {
     );
 }
 
-/// The test cuts the power while a purge of the Raft log is queued. A host writes the state that results from the
-/// purged entries before it writes the purge. So if the purge survives the crash, that state survives too.
+/// The test cuts the power while a purge of the Raft log is queued. A host writes the state changes of the entries
+/// before it purges those entries. So if the purge survives the crash, the state changes survive too.
 #[test]
 fn power_cut_during_log_purge_loses_no_applied_state() {
     run_with_fault_injection(

@@ -1,8 +1,8 @@
 //! Tests that a crash at any crash point loses no acknowledged write.
 //!
-//! A host pauses at a crash point while a client sends queue items. Then the test kills the host or discards its
-//! unsynced data, and restarts the host. In the end the queue must hold exactly the acknowledged items. The table lists
-//! each crash and its test:
+//! A crash point is a place in the code at which the test can pause a host. The host pauses there while a client sends
+//! queue items. Then the test kills the host or discards its unsynced data, and restarts the host. In the end the queue
+//! must hold exactly the acknowledged items. The table lists each crash and its test:
 //!
 //! | crash | test |
 //! |---|---|
@@ -41,7 +41,7 @@ const ROOM: &str = "matrix";
 /// Index of the host that crashes.
 const VICTIM: usize = 0;
 const ALL: [usize; 3] = [0, 1, 2];
-/// Indexes of the other hosts.
+/// Indexes of the hosts other than `VICTIM`.
 const OTHERS: [usize; 2] = [1, 2];
 
 /// Settings that keep the Raft log so short that a follower needs a snapshot after being down for a few seconds.

@@ -62,7 +62,8 @@ fn a_partly_received_snapshot_is_deleted_after_a_crash() {
     run_with_fault_injection(name, layout_with_disk_images(), &SHORT_LOG, async |site| {
         let receipts =
             pause_snapshot_receiver_at_crash_point(site, &format!("snapshot-receiving:{SOME_PARTS}")).await?;
-        // Kill the host without a power cut, so that the temporary snapshot files stay on the disk.
+        // Kill only the host's process. A power cut could discard the temporary snapshot files, which must stay on the
+        // disk for this test.
         site.kill_host(VICTIM)?;
         ensure!(staged(site)? > 0, "nothing was staged, so nothing is left to delete");
         restart_crashed_host_and_check_items(site, receipts).await

@@ -59,7 +59,8 @@ async fn check_concurrent_writers_converge(scene: &Fixture, protocol: Protocol) 
     bob.until("ada is gone", |state| state.awareness_of(ada_is).is_none()).await?;
     late.until("ada is gone", |state| state.awareness_of(ada_is).is_none()).await?;
 
-    // A killed editor cannot clear its awareness state, so the server must do it.
+    // Give the editor `late` an awareness state, and then kill the editor. A killed editor cannot clear its own state,
+    // so the server must do it.
     late.show(json!({"user": {"name": "Eve"}})).await?;
     let late_is = late.read().await?.client;
     bob.until("the late one", |state| state.awareness_of(late_is).is_some()).await?;
@@ -93,7 +94,8 @@ async fn edits_that_hocuspocus_reports_as_synced_are_durable() {
             editor.append(&word).await?;
             typed.push_str(&word);
             editor.until("nothing is unsynced", |state| state.look.unsynced == Some(0)).await?;
-            // Read without retrying: the synced text must already be there.
+            // The editor reports that all its changes are synced, so a single read must return them. Do not retry the
+            // read.
             let text = scene.text("notes/synced").await?;
             ensure!(text == typed, "{typed:?} is synced, and a program reads {text:?}");
         }
@@ -144,8 +146,8 @@ async fn random_edits_through_two_gateways_converge() {
         for editor in &mut editors {
             editor.event("scribbled").await?;
         }
-        // Open one new editor per client library. The comparison below then also checks how Yjs and pycrdt load the
-        // stored document.
+        // Open one new editor per client library. A new editor must load the stored document, so the comparison below
+        // also checks that Yjs and pycrdt load it correctly.
         for protocol in scene.protocols() {
             editors.push(scene.editor(protocol, document).await?);
         }

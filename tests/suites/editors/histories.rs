@@ -2,9 +2,9 @@
 //! copies of the document must be equal.
 //!
 //! The script `tests/editors/histories.mjs` plays one history and compares the copies. The script defines the editors'
-//! actions, and which content the room is allowed to omit. A history's seed determines everything except timing, and
-//! `CONCLAVE_SEED` sets the first seed. When a history fails, the test retries it with fewer steps and editors, and
-//! prints the smallest history that still fails.
+//! actions. It also defines which content may be missing from the room's copy. A history's seed determines everything
+//! except timing, and `CONCLAVE_SEED` sets the seed of the first history. When a history fails, the test retries it
+//! with fewer steps and editors, and prints the smallest history that still fails.
 
 use std::env;
 use std::process::Stdio;
@@ -25,15 +25,15 @@ const PROGRAM: &str = include_str!("../../editors/histories.mjs");
 const SECONDS: &str = "CONCLAVE_HISTORIES_SECONDS";
 const DEFAULT_SECONDS: u64 = 10;
 
-/// Numbers of editors and steps in a random editing history, before the test shortens a history that fails. With this
-/// many steps, each action in `histories.mjs` occurs at least once.
+/// Numbers of editors and steps in a newly generated random editing history. If a history fails, the test reduces it to
+/// a smaller one. With this many steps, each action in `histories.mjs` occurs at least once.
 const EDITORS: usize = 4;
 const STEPS: usize = 40;
 
-/// Maximum time for which the test starts new editing histories on one cluster. The rest of the test timeout is
+/// Time after which the test starts no further random editing history on a cluster. The rest of the test timeout is
 /// reserved for finishing the last history and, if that history fails, for shrinking it.
 const ROUND: Duration = Duration::from_secs(40);
-/// Timeout of one history, far above its normal duration.
+/// Timeout for running one random sequence of editing steps, far above its normal duration.
 const HISTORY_WITHIN: Duration = Duration::from_secs(50);
 const SHRINK_WITHIN: Duration = Duration::from_secs(45);
 
@@ -44,7 +44,7 @@ struct History {
     seed: u32,
     /// Numbers of the editors that take part.
     editors: Vec<usize>,
-    /// Number of steps to play. To shrink a failing history, the test removes steps from the end.
+    /// Number of steps to run. To find a shorter history that still fails, the test removes steps from the end.
     steps: usize,
 }
 
@@ -85,8 +85,8 @@ impl History {
 /// Runs random editing histories with consecutive seeds until `time` has passed. Runs at least one.
 async fn play_histories_for_duration(time: Duration, seed: &mut u32, scene: &Fixture) -> Result<()> {
     let end = Instant::now() + time;
-    // Wait until the new cluster has raised its feature level to the latest. At a lower level the limits are smaller,
-    // and editors do not send large pictures.
+    // Wait until the new cluster has raised its feature level to the latest. At a lower level the size limits are
+    // smaller, so the editors would not send large pictures.
     scene.cluster.lock().await.wait_for_latest_feature_level().await?;
     let mut played = 0;
     while played == 0 || Instant::now() < end {

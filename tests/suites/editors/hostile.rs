@@ -12,7 +12,8 @@ use crate::scene::{Fixture, name_of, play};
 use Protocol::{Hocuspocus, YWebsocket};
 
 /// Size of each text that the test inserts to fill a document. With 64 bytes of encoding overhead, each update takes
-/// `UPDATE_PART_BYTES`. A whole number of such updates fills the document to its size limit.
+/// `UPDATE_PART_BYTES`. The document's size limit is a multiple of that size, so such updates fill the document
+/// exactly.
 const FILLING_BYTES: usize = UPDATE_PART_BYTES - 64;
 /// Number of bytes sent to an editor that does not read: more than the buffers between two processes hold.
 const UNREAD_BYTES: usize = 16 << 20;
@@ -54,8 +55,9 @@ async fn an_invalid_or_oversized_update_is_denied_and_editing_continues() {
             // Check that an edit made after the refused oversized value is still stored.
             ada.append("d;").await?;
             bob.until("a word after the value", |state| state.text == "a;b;c;d;").await?;
-            // In Yjs, the edit "d;" depends on the refused oversized value, which the server does not have. The server
-            // therefore asks the editor for its full state, and stores all of it except the oversized value.
+            // In Yjs, the edit "d;" depends on the oversized value, which the server refused. Because that dependency
+            // is missing, the server asks the editor for its full state, and stores all of it except the oversized
+            // value.
             let is_synced = |state: &State| state.text == "a;b;c;d;" && state.look.unsynced.unwrap_or(0) == 0;
             let state = ada.until("all but the value to be synced", is_synced).await?;
             ensure!(state.look.connects == 1, "{} connections", state.look.connects);

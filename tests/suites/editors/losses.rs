@@ -156,7 +156,7 @@ async fn a_3_mib_offline_paste_syncs_after_reconnecting() {
             let settled = away.until("to be settled", |state| state.is_settled()).await?;
             ensure!(settled.look.connects == 2, "{}: {} connections", protocol.name(), settled.look.connects);
             ensure!(scene.text(&document).await? == pasted, "a program reads another text");
-            // Editing continues normally after the large paste.
+            // Check that editing still works after the large paste.
             away.append("end").await?;
             here.until("what follows", |state| state.text.ends_with("end")).await?;
         }

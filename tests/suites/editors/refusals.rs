@@ -13,8 +13,8 @@ use crate::scene::{Fixture, HOUR, minted, name_of, now, play, rights_for_one_pat
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
 /// Waits until the gateway refuses an editor access to its document. For y-websocket, the gateway closes the socket
-/// with `code`. For Hocuspocus, one socket may carry several documents, so the gateway only denies the token or closes
-/// the one document.
+/// with `code`. A Hocuspocus socket may carry several documents, so the gateway leaves it open. The gateway instead
+/// sends a "denied" message or closes just that document.
 async fn refusal(protocol: Protocol, code: u16, editor: &mut Editor) -> Result<()> {
     /// Code that Hocuspocus reports when a single document is closed.
     const CLOSED: u16 = 1000;
@@ -225,7 +225,7 @@ async fn append_over_grpc(scene: &Fixture, document: &str, text: &str) -> Result
 async fn go_offline(editor: &mut Editor) -> Result<()> {
     editor.disconnect().await?;
     // Query the editor process once and wait for its response. The process prints the response after all its `closed`
-    // events, so the test has then received all of those events.
+    // events, so none of those events can arrive later.
     editor.look().await?;
     while editor.told("closed") {
         editor.event("closed").await?;

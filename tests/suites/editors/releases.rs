@@ -17,15 +17,16 @@ use serde_json::json;
 use crate::scene::{Fixture, HOUR, minted, now, play, text_consists_of_words};
 use Protocol::{Hocuspocus, Pycrdt, YWebsocket};
 
-/// Time for which an idle editor must stay connected. A provider reconnects if it has received no message for 30 s, and
-/// it checks this every 3 s.
+/// Time for which an idle editor must stay connected. It is longer than a Yjs provider's timeout: every 3 s, the
+/// provider checks whether it has received a message in the last 30 s, and reconnects if not.
 const QUIET: Duration = Duration::from_secs(36);
-/// Delay of the Yjs provider's `token` callback, in milliseconds. The delay exceeds 10 s, because an earlier gateway
-/// version gave up waiting for the token after 10 s.
+/// Delay of the Yjs provider's `token` callback, in milliseconds. The delay exceeds 10 s to catch a regression: an
+/// earlier gateway version waited only 10 s for the token.
 const SLOW_TOKEN: &str = "12000";
 /// Remaining lifetime of a token that is meant to expire while an editor has a document open.
 const SHORT: Duration = Duration::from_secs(15);
-/// Sizes of pictures as data URLs, in bytes: one within the awareness limit, and one over it.
+/// Sizes of two pictures as data URLs, in bytes. `PORTRAIT_BYTES` is within the size limit of an awareness state, and
+/// `POSTER_BYTES` is over it.
 const PORTRAIT_BYTES: usize = 6 << 10;
 const POSTER_BYTES: usize = 100 << 10;
 
@@ -104,8 +105,8 @@ fn sees_user_with_portrait(state: &State, name: &str, portrait: usize) -> bool {
 async fn check_idle_editors_stay_connected(scene: &Fixture) -> Result<()> {
     let staying = scene.releases().into_iter().enumerate().map(|(number, release)| async move {
         let document = format!("notes/quiet-{number}");
-        // Simulate a slow token callback for Hocuspocus, the only client library that has such a callback. y-websocket
-        // puts its token in the URL, and the pycrdt program takes no options.
+        // Make the editor slow to fetch its token. Only Hocuspocus fetches the token through a callback, so the option
+        // applies only there. y-websocket puts its token in the URL, and the pycrdt test program takes no options.
         let options: &[&str] = if release.protocol == Hocuspocus { &["--token-takes", SLOW_TOKEN] } else { &[] };
         let mut editor =
             scene.kit.start_editor_with_release(release, scene.opening(release.protocol, &document), options)?;

@@ -34,7 +34,8 @@ pub struct Fixture {
     pub token: String,
 }
 
-/// Runs one test on a new cluster. `name` is the name of the calling function.
+/// Runs one test on a new cluster. `name` is the name of the calling test function, which is printed if the test is
+/// skipped.
 pub async fn play(name: &str, test: impl AsyncFnOnce(&Fixture) -> Result<()>) {
     let kit = match Kit::find() {
         Ok(kit) => kit,
@@ -112,7 +113,7 @@ impl Fixture {
         bail!("the document's stream ended")
     }
 
-    /// Pushes words one by one, each after the previous one is durable.
+    /// Appends each word to the document in its own Yjs update. Pushes an update only once the previous one is durable.
     pub async fn write(&self, document: &str, words: &[String]) -> Result<()> {
         let mut replica = Replica::new(YjsClient(7));
         for word in words {
@@ -150,7 +151,8 @@ pub fn rights_for_one_path(pattern: &str, read_only: bool) -> Rights {
     Rights { sync: PathRights::Paths(paths), ..Default::default() }
 }
 
-/// Returns the words of one writer. Each word is inserted in one edit, so that words never interleave.
+/// Returns `count` distinct words for one writer to type. The writer inserts each word in one edit, so that the letters
+/// of different writers' words never interleave.
 pub fn words(writer: &str, count: usize) -> Vec<String> {
     (0..count).map(|index| format!("{writer}{index};")).collect()
 }

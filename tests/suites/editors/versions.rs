@@ -28,8 +28,8 @@ async fn editing_and_undo_still_work_after_a_version_is_restored() {
         for editor in [&mut ada, &mut bob] {
             editor.until("the good text again", |state| state.text == "abcd").await?;
         }
-        // Ada's last edit is already gone, because the document was restored to an earlier version. Her undo therefore
-        // reverts her second-to-last edit.
+        // Restoring the earlier version has already removed Ada's last edit. Her undo therefore reverts her
+        // second-to-last edit.
         ada.undo().await?;
         bob.until("without her second word", |state| state.text == "ab").await?;
         ada.redo().await?;

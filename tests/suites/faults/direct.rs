@@ -21,7 +21,7 @@ pub struct Direct {
 }
 
 impl Direct {
-    /// Connects to a host. Call it before the fault, while the host still responds.
+    /// Connects directly to a host. Call this before injecting a fault, while the host still responds.
     pub async fn connect(cluster: &Cluster, host: usize) -> Result<Direct> {
         let table = cluster.table().await?;
         let key = table.token_keys.values().next().context("the cluster has no token key")?;

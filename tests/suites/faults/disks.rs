@@ -24,7 +24,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(5);
 /// Timeout for a host to notice its full disk. The host notices only after its store has used up its preallocated
 /// space.
 const USED_UP_WITHIN: Duration = Duration::from_secs(40);
-/// Size of each filler message.
+/// Size of each message that the test posts to use up disk space.
 const STUFFING: usize = 200 << 10;
 /// Time for which the test checks that no write is acknowledged while a majority of disks have failed.
 const WATCHED_FOR: Duration = Duration::from_secs(3);
@@ -41,7 +41,8 @@ fn a_host_whose_disk_fails_exits_and_acknowledges_nothing() {
         repair_disks(scene, &[leader]).await?;
         ensure!(store(scene.site.data(leader))? == before, "an error of the disk condemned a whole store");
 
-        // With a majority of disks failed, no new write can be synced on a quorum, so none may be acknowledged.
+        // Now fail the disks of two of the three hosts. A majority can then no longer sync a new write, so no new write
+        // may be acknowledged.
         let (_, leader) = scene.victim().await?;
         let both = [leader, (leader + 1) % HOSTS];
         for host in both {
@@ -69,9 +70,9 @@ fn a_host_with_a_full_disk_exits_and_recovers_once_space_is_free() {
         scene.site.fill_disk(leader)?;
         write_until_host_exits(scene, leader, &client).await?;
         scene.check_writes_succeed().await?;
-        // The host restarts while its disk is still full, and must not conclude that its store is damaged. Wait until
-        // the host exits a second time. The second exit may take a while, because the host may free some space by
-        // deleting files at startup.
+        // The host restarts while its disk is still full, and must not conclude that its store is damaged. Keep writing
+        // until the full disk makes the host exit a second time. That may take a while, because the host may free some
+        // space by deleting files at startup.
         write_until_host_exits(scene, leader, &client).await?;
         eventually("room on the disk", || async { scene.site.free_disk_space(leader) }).await?;
         scene.site.wait_until_replicated(RECOVER_WITHIN).await?;

@@ -1,4 +1,5 @@
-//! Tests network partitions: in both directions or in one, from all nodes or only from the other hosts.
+//! Tests network partitions. A host is cut off in both directions or in one, and either from all nodes or from the
+//! other hosts but not from the gateway.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use super::scene::{Fixture, HOSTS, SHARDS, run_test};
 const LAYOUT: Layout =
     Layout { hosts: HOSTS, shards: SHARDS, disks: Disks::Shared, wires: Wires::Namespaces, clocks: Clocks::Shared };
 
-/// Duration of a partition: more than five times the longest election timeout.
+/// Duration of a network partition. It is more than five times as long as the longest election timeout.
 const CUT: Duration = Duration::from_secs(5);
 /// Interval between two reads from a deposed leader.
 const ASK_EVERY: Duration = Duration::from_millis(100);
@@ -72,7 +73,8 @@ fn a_leader_behind_a_one_way_partition_is_replaced() {
     });
 }
 
-/// Keeps the partition for its full duration, checks that it dropped packets, and heals it.
+/// Keeps the network partition until `CUT` has passed since `began`. Then checks that the partition dropped packets,
+/// and heals it.
 async fn hold(scene: &mut Fixture, began: Instant, leader: usize) -> Result<()> {
     // This sleep sets the duration of the fault. It does not wait for a condition.
     tokio::time::sleep(CUT.saturating_sub(began.elapsed())).await;

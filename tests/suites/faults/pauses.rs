@@ -11,7 +11,8 @@ use super::scene::{HOSTS, SHARDS, run_test};
 
 /// Duration of the pause: more than five times the longest election timeout.
 const PAUSE: Duration = Duration::from_secs(5);
-/// Number of reads that wait in the paused host's sockets when it resumes.
+/// Number of read requests that the test sends to the host while it is paused. They wait in the host's sockets until it
+/// resumes.
 const READS: usize = 8;
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 

@@ -26,7 +26,7 @@ pub struct Fixture {
     longest_wait: Duration,
 }
 
-/// Runs one test; `name` is its path from the root of the suite.
+/// Runs one test. `name` is the test function's module path within the suite.
 pub fn run_test(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Fixture) -> Result<()>) {
     enclosed(name, &layout.needs(), TEST_WITHIN, || async move {
         let mut scene = Fixture::open(layout).await?;
@@ -40,7 +40,8 @@ pub fn run_test(name: &str, layout: Layout, test: impl AsyncFnOnce(&mut Fixture)
 
 impl Fixture {
     async fn open(layout: Layout) -> Result<Fixture> {
-        // Turn off leader balancing, because the tests aim their faults at the host that leads a room.
+        // Turn off leader balancing. The tests aim their faults at the host that leads a room, so leaders must not move
+        // on their own.
         let mut site = Site::start_with(layout, &[STABLE_LEADERS])?;
         let client = site.cluster().client_with_room("writer", "ledger").await?;
         let mut ledger = Ledger::open(client, ROOMS).await?;
@@ -65,7 +66,7 @@ impl Fixture {
         Ok(())
     }
 
-    /// Waits until the host exits by itself. The supervisor then restarts it as usual.
+    /// Waits until the host exits by itself. `Site::supervise` then restarts the host, as after any other exit.
     pub async fn ends(&mut self, host: usize, within: Duration) -> Result<HostExit> {
         let began = Instant::now();
         loop {

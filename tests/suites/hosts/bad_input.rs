@@ -57,7 +57,8 @@ async fn check_node_commands_are_refused(cluster: &Cluster) -> Result<()> {
     let refusal = async |verb: &str, node: &str| {
         let error = cluster.run_as_operator(&["node", verb, node]).await.err();
         let error = error.with_context(|| format!("conclave node {verb} {node} has succeeded"))?.to_string();
-        // Skip the command line at the start of the error, so that only the command's output can name the node.
+        // The error begins with the command line, which always names the node. Strip the command line, so that the
+        // checks see only the command's output.
         anyhow::Ok(error.split_once(": ").context("an error without output")?.1.to_owned())
     };
     for verb in ["drain", "remove"] {

@@ -1,4 +1,5 @@
-//! Fixture of the suite: a cluster with data in every shard and with writers, and the final checks of every test.
+//! The suite's fixture: a cluster that has data in every shard, and clients that keep writing to it. Also holds the
+//! checks that run at the end of every test.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -78,7 +79,8 @@ impl<'a> Fixture<'a> {
         Ok(())
     }
 
-    /// Waits until every shard and every writer has a new write acknowledged.
+    /// Writes to every shard and waits for the acknowledgements. Then waits until each background writer has also had a
+    /// new write acknowledged.
     pub async fn write_to_all_shards(&mut self) -> Result<()> {
         for queue in &mut self.queues {
             queue.send(1).await?;
@@ -101,7 +103,8 @@ impl<'a> Fixture<'a> {
         .await
     }
 
-    /// Waits until a host is a full member and holds replicas, and nothing is left to move.
+    /// Waits until the host has the membership state `up` and holds replicas, and the cluster has no replica left to
+    /// move.
     pub async fn wait_until_host_has_its_share(&self, host: usize) -> Result<()> {
         let has_replicas = |record: &Value| record["membership"] == "up" && record["replicas"].as_u64() > Some(0);
         self.wait_for_host(host, "a host with replicas", has_replicas).await?;
@@ -134,7 +137,7 @@ impl<'a> Fixture<'a> {
         Ok(())
     }
 
-    /// Returns the index of the host whose address is in a field of a status record.
+    /// Returns the index of the host that has `address`, which is a JSON string from a status record.
     pub fn host_index_by_address(&self, address: &Value) -> Result<usize> {
         let found = self.cluster.host_addresses().iter().position(|known| address == known.as_str());
         found.with_context(|| format!("{address} is none of the hosts"))

@@ -16,10 +16,10 @@ use crate::fixture::{Fixture, SHARDS, with_cluster};
 
 const FOUNDERS: [usize; 3] = [0, 1, 2];
 const SUCCESSORS: [usize; 3] = [3, 4, 5];
-/// Accepted number of replicas on each of five hosts. Eight shards with three replicas each make 24 replicas, so an
-/// even share is 4.8.
+/// Number of replicas that the test accepts on each host of a five-host cluster. Eight shards with three replicas each
+/// make 24 replicas, so an even share is 4.8.
 const SHARE_OF_FIVE: RangeInclusive<u64> = 3..=6;
-/// Minimum number of acknowledged operations of each common kind in the checked history.
+/// Minimum number of acknowledged operations that the recorded history must contain of each kind in `Demand::KINDS`.
 const OPERATIONS: u64 = 10;
 const REMOVED: &str = "was removed from the cluster";
 
@@ -53,8 +53,9 @@ async fn grow_to_five_hosts(fixture: &mut Fixture<'_>) -> Result<()> {
 }
 
 async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
-    // Give the sixth host only the founders' addresses, like the other new hosts. Once the founders are removed, no
-    // command line names a running host, and the later restart must work anyway.
+    // Like the other new hosts, the sixth host joins through the addresses of the founders (the initial hosts). Once
+    // the founders are removed, no host's `--join` flag names a running host. The cluster must still be able to restart
+    // later in the test.
     let founders = fixture.cluster.host_addresses()[..FOUNDERS.len()].join(",");
     let sixth = fixture.cluster.start_new_host(&["--join", &founders])?;
     fixture.cluster.wait_until_host_is_listed(sixth).await?;
@@ -69,7 +70,7 @@ async fn remove_founders(fixture: &mut Fixture<'_>) -> Result<()> {
     ensure!(metadata_hosts == SUCCESSORS, "the metadata group is on the hosts {metadata_hosts:?}");
     let listed = fixture.cluster.status()?;
     ensure!(listed.len() == SUCCESSORS.len(), "conclave status lists removed hosts: {listed:?}");
-    // An operator can repeat a removal.
+    // Removing a host that is already removed must succeed.
     fixture.run_node_command("remove", FOUNDERS[0]).await
 }
 
@@ -121,7 +122,8 @@ async fn resume_removed_and_drained_hosts(fixture: &mut Fixture<'_>) -> Result<(
     drain_one_of_four_hosts(fixture, drained_next, drained).await
 }
 
-/// Drains `host`. Each of the other three hosts, such as `remaining`, must then hold a replica of every group.
+/// Drains `host`, so that its replicas move to the other three hosts. Each of those must then hold a replica of every
+/// group, which this function checks for the host `remaining`.
 async fn drain_one_of_four_hosts(fixture: &Fixture<'_>, host: usize, remaining: usize) -> Result<()> {
     fixture.run_node_command("drain", host).await?;
     fixture

@@ -1,4 +1,4 @@
-//! Interrupts moves while a snapshot is being copied: hosts are killed, and the receiving host is drained.
+//! Tests interrupted replica moves. While a move copies its snapshot, the tests kill hosts or drain the receiving host.
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,15 @@ use conclave_workload::patience::eventually;
 
 use crate::fixture::{Fixture, with_cluster};
 
-/// Number of shards. It is small, because the test copies most shards three times at 1 MiB per second.
+/// Number of shards. It is small to keep the test short: the test copies most shards three times, at only 1 MiB per
+/// second.
 const SHARDS: u16 = 4;
-/// Settings that keep only a short Raft log, so that a new replica needs a snapshot, and that slow down the transfer of
-/// that snapshot.
+/// Settings that make copying a replica slow. They keep the Raft log short, so that a new replica needs a snapshot, and
+/// they throttle the transfer of that snapshot.
 const SLOW_COPIES: [(&str, &str); 2] =
     [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
-/// Number of items written to each shard. They total 1.5 MiB, which exceeds the 1 MiB after which a Raft log is purged.
+/// Number of items written to each shard. They total 1.5 MiB. A Raft log is purged only once it exceeds 1 MiB, and the
+/// purge forces a new replica to get a snapshot.
 const ITEMS_PER_SHARD: usize = 48;
 const ITEM_BYTES: usize = 32 << 10;
 
@@ -49,7 +51,7 @@ async fn moves_finish_despite_killed_hosts_and_are_undone_if_the_receiving_host_
     .await
 }
 
-/// Sends incompressible items to every shard.
+/// Sends queue items with incompressible bodies to every shard.
 async fn fill_shards(fixture: &mut Fixture<'_>) -> Result<()> {
     let mut dice = Dice::new(1);
     for queue in &mut fixture.queues {
@@ -78,9 +80,9 @@ async fn kill_and_restart(fixture: &mut Fixture<'_>, host: usize) -> Result<()> 
     fixture.write_to_all_shards().await
 }
 
-/// Checks that an unfinished replica move is reversed. Resumes a drained host, and drains it again while the first
-/// shard is being copied to it. That shard must end up with its old replica ids. If the move had instead finished and a
-/// second move had undone it, one replica would have a new id.
+/// Checks that an unfinished replica move is cancelled. The test lets a drained host take replicas again, and drains it
+/// once more while the first shard is being copied to it. That shard must end up with its old replica ids. If the move
+/// had instead finished and a second move had undone it, one replica would have a new id.
 async fn check_interrupted_move_is_cancelled(fixture: &Fixture<'_>, host: usize) -> Result<()> {
     fixture.cluster.wait_until_settled().await?;
     let before = fixture.cluster.table().await?;

@@ -51,7 +51,8 @@ async fn with_auto_replace_off_dead_hosts_stay_and_moves_pause_while_a_shard_lac
     with_cluster(3, SHARDS, &[(REPLACE_AFTER, "off")], async |fixture| {
         fixture.grow(&[]).await?;
         let before = fixture.cluster.table().await?;
-        // Only one of the two victims has a metadata replica, so that the metadata group keeps its majority.
+        // Choose the two hosts to kill so that only one of them has a metadata replica. The metadata group then keeps
+        // its majority.
         let metadata_hosts = fixture.metadata_hosts().await?;
         let first = (0..fixture.cluster.hosts()).find(|host| !metadata_hosts.contains(host));
         let victims = [first.context("all hosts have a metadata replica")?, metadata_hosts[0]];

@@ -23,7 +23,8 @@ async fn a_single_host_grows_to_three_zones_with_balanced_leaders_and_survives_l
         fixture.write_to_all_shards().await.context("without the founder")?;
         fixture.writers.compare_and_fail_on_violation().await?;
 
-        // Every shard has accepted a write while the founder was down, so the founder leads no shard when it restarts.
+        // Every shard has accepted a write while the host `FOUNDER` was down, so every shard has another leader. Any
+        // leadership that `FOUNDER` has after its restart is therefore new.
         fixture.cluster.start_host(FOUNDER)?;
         let leads = |record: &Value| record["leading"].as_u64() > Some(0);
         fixture.wait_for_host(FOUNDER, "a restarted host that leads shards", leads).await?;

@@ -1,4 +1,4 @@
-//! Tests hosts that start with an empty data folder under an address that the cluster knows.
+//! Tests hosts that start with an empty data folder, at the address of an existing member of the cluster.
 
 use std::fs;
 
@@ -13,7 +13,8 @@ use crate::fixture::{Fixture, SHARDS, with_cluster};
 async fn host_with_an_empty_folder_replaces_the_old_node_and_the_old_folder_is_then_refused() -> Result<()> {
     with_cluster(3, SHARDS, &[], async |fixture| {
         let joined = fixture.grow(&[]).await?;
-        // Only one host has joined, so the first of the three metadata replicas is on a founder.
+        // Pick one of the three original hosts (founders). `metadata_hosts` returns three host indexes in ascending
+        // order. The one host that joined later has the highest index, so the first index belongs to a founder.
         let founder = *fixture.metadata_hosts().await?.first().context("no host has a metadata replica")?;
         replace_folder_and_bring_old_one_back(fixture, founder).await.context("a founder")?;
         replace_folder_and_bring_old_one_back(fixture, joined).await.context("a host that has joined")?;
@@ -47,8 +48,8 @@ async fn replace_folder_and_bring_old_one_back(fixture: &mut Fixture<'_>, host: 
     fixture.cluster.wait_until_settled().await
 }
 
-/// Wipes a host that joined the cluster after its founding, and starts it while no other host runs. The host must wait
-/// for the other hosts without exiting, and then rejoin as the same node.
+/// Wipes the data folder of a host that joined the cluster later, and starts that host while no other host runs. The
+/// host must wait for the other hosts without exiting, and then rejoin as the same node.
 async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: usize) -> Result<()> {
     let before = fixture.cluster.host_record(host).await?;
     let all = fixture.cluster.running_hosts();
@@ -72,8 +73,8 @@ async fn wipe_and_start_before_all_other_hosts(fixture: &mut Fixture<'_>, host: 
     fixture.write_to_all_shards().await
 }
 
-/// Waits until a host that started on an empty folder is rebuilt as the same node. `before` is the host's earlier
-/// record in `conclave status`.
+/// Waits until a host that restarted on an empty folder has its old node id and its replicas again. `before` is the
+/// record that `conclave status` printed for the host before the folder was wiped.
 async fn wait_until_host_is_rebuilt(fixture: &Fixture<'_>, host: usize, before: &Value) -> Result<()> {
     let is_rebuilt = |record: &Value| {
         record["store"].as_u64() > before["store"].as_u64()

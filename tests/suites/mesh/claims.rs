@@ -1,5 +1,5 @@
-//! Tests when an agent's claim on a task, and its live editor window, end after the claim time to live, and when they
-//! are kept.
+//! Tests the timeout for an agent that makes no calls. After the timeout, the agent loses its claims on tasks, and its
+//! editor window stops acting as the agent. A running `wait` call prevents both.
 
 use std::time::Duration;
 
@@ -45,8 +45,8 @@ async fn task_fails_after_three_ended_claims_and_late_reports_change_nothing(fix
     let task = task(&observer).await?;
     ensure!(task["state"] == "failed" && task["report"] != "too late", "{task}");
 
-    // Bob's old editor window has been silent for longer than the claim timeout, so it is no longer live. A new window
-    // can therefore act as Bob without calling `take_over`.
+    // Bob's old editor window has made no call for longer than the claim timeout, so it no longer acts as Bob. A new
+    // window can therefore act as Bob without calling `take_over`.
     fixture.window("ending", "bob").call("status", json!({})).await.map(drop)
 }
 
@@ -92,7 +92,7 @@ async fn wait_for_task_state(observer: &Window, state: &str) -> Result<()> {
     .await
 }
 
-/// Returns the only task of the meshwork.
+/// Returns the only task of the team (meshwork).
 async fn task(observer: &Window) -> Result<Value> {
     Ok(observer.call("tasks", json!({"state": "all"})).await?["tasks"][0].clone())
 }

@@ -1,4 +1,4 @@
-//! A gateway that is killed or stopped while it serves agents.
+//! Tests what happens when a gateway is killed or stopped while it serves agents.
 
 use anyhow::{Result, ensure};
 use conclave_tests::claims::within;
@@ -56,7 +56,8 @@ async fn linked_meshwork_receives_each_message_once_and_in_order_despite_gateway
         fixture.cluster.restart_gateway()?;
         sender.await??;
     }
-    // A message that is delivered a second time would come before this one.
+    // Send a last message. Any duplicate of an earlier message would arrive before it, so the check below would see the
+    // duplicate.
     send(&surviving_alice, "far/bob", "the end").await?;
     sent.push("the end".to_owned());
 

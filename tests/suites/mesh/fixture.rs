@@ -18,7 +18,7 @@ pub const LONG_WAIT_SECONDS: u32 = 45;
 pub struct Fixture {
     pub cluster: Cluster,
     second_gateway: Gateway,
-    /// The key of the account that owns the meshworks.
+    /// API key of the account that owns the tests' meshworks (teams of agents).
     pub key: String,
     /// A client of the first gateway that uses the owning account's key and names no meshwork or agent.
     pub owner: Window,
@@ -46,12 +46,12 @@ impl Fixture {
         Ok(agents.map(|agent| self.window(mesh, agent)))
     }
 
-    /// Returns a new window of an agent on the first gateway.
+    /// Returns a new simulated editor window that acts as `agent` and calls the first gateway.
     pub fn window(&self, mesh: &str, agent: &str) -> Window {
         Window::of_agent(&self.cluster.address(), &self.key, mesh, agent)
     }
 
-    /// Returns a copy of `window` that sends its requests to the second gateway.
+    /// Returns a copy of the test client `window` that sends its requests to the second gateway.
     pub fn on_second_gateway(&self, window: &Window) -> Window {
         window.through(&self.second_gateway.address)
     }
@@ -70,14 +70,14 @@ impl Fixture {
 pub struct OpenWait(JoinHandle<Result<Answer>>);
 
 impl OpenWait {
-    /// Starts a long wait, and returns when the board shows that the agent waits.
+    /// Starts a long `wait` call, and returns once the status board shows the agent as waiting.
     pub async fn begin(window: &Window) -> Result<OpenWait> {
         let wait = OpenWait::start(window, 1);
         wait_for_agent_status(window, |status| status == "waiting").await?;
         Ok(wait)
     }
 
-    /// Starts a long wait with this JSON-RPC id.
+    /// Starts a long `meshcode_wait` call in the background, with the JSON-RPC id `id`.
     pub fn start(window: &Window, id: u64) -> OpenWait {
         let window = window.clone();
         let params = json!({"name": "meshcode_wait", "arguments": {"seconds": LONG_WAIT_SECONDS}});
@@ -89,7 +89,7 @@ impl OpenWait {
         timeout(AT_ONCE, &mut self.0).await.context("the wait is still open")??
     }
 
-    /// Returns the tool's answer, which must come at once.
+    /// Returns the answer to the `wait` call. Fails unless the answer arrives promptly.
     pub async fn answer(self) -> Result<Value> {
         match self.end().await?.tool_outcome()? {
             Ok(answer) => Ok(answer),
@@ -97,7 +97,7 @@ impl OpenWait {
         }
     }
 
-    /// Fails unless the wait ends at once with this tool error.
+    /// Fails unless the open `wait` call ends at once with the tool error `code`.
     pub async fn ends_with_error(self, code: &str) -> Result<()> {
         let outcome = self.end().await?.tool_outcome()?;
         ensure!(outcome.as_ref().is_err_and(|error| error["error"] == code), "expected {code}, got {outcome:?}");
@@ -111,8 +111,8 @@ impl Drop for OpenWait {
     }
 }
 
-/// Polls the team's status board until `is_wanted` accepts the status of the agent that `window` acts as. The polls do
-/// not count as activity of that agent.
+/// Polls the team's status board until `is_wanted` accepts the agent's status. `window` is a client that acts as that
+/// agent. The polls do not count as activity of the agent.
 pub async fn wait_for_agent_status(window: &Window, is_wanted: impl Fn(&str) -> bool) -> Result<()> {
     let me = window.call("whoami", json!({})).await?;
     let path = format!("/meshworks/{}/board", text(&me["meshwork"])?);
@@ -139,7 +139,7 @@ pub async fn send(from: &Window, to: &str, text: &str) -> Result<Value> {
     from.call("send", json!({"to": to, "text": text})).await
 }
 
-/// Waits for `count` messages and confirms them. Fails if the agent has more.
+/// Waits until the agent has received `count` messages, and confirms their receipt. Fails if more messages arrive.
 pub async fn receive(window: &Window, count: usize) -> Result<Vec<Value>> {
     let mut messages = Vec::new();
     let mut after = json!(0);
@@ -158,7 +158,8 @@ pub async fn receive(window: &Window, count: usize) -> Result<Vec<Value>> {
     }
 }
 
-/// Waits for messages with exactly these texts, and confirms them.
+/// Waits until the agent of `window` has received messages with exactly the texts in `expected`. Confirms the messages
+/// as received.
 pub async fn expect_messages(window: &Window, expected: &[impl AsRef<str>]) -> Result<()> {
     let expected: Vec<&str> = expected.iter().map(AsRef::as_ref).collect();
     let messages = receive(window, expected.len()).await?;

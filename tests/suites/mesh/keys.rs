@@ -66,8 +66,9 @@ async fn guest_key_and_mesh_key_read_nothing_over_grpc(fixture: &Fixture) -> Res
             let is_refused = matches!(answer, Err(Code::PermissionDenied | Code::Unauthenticated));
             ensure!(is_refused, "{method} with the key of the {holder}: {answer:?}");
         }
-        // WatchRoom is not refused, but sends only the topics that the key allows. Past events would precede the `Live`
-        // marker, so `Live` as the first response shows that the key allows none of them.
+        // The gateway accepts WatchRoom with any key, but sends only the kinds of events that the key may read. The
+        // room's past events would arrive before the `Live` marker. If `Live` is the first response, the key may
+        // therefore read none of them.
         let first = raw.with_token(key)?.first("RoomService/WatchRoom", vec![request.clone()]).await?;
         let first = WatchRoomResponse::decode(first.context("the stream is empty")?)?;
         ensure!(matches!(first.body, Some(watch_room_response::Body::Live(_))), "the {holder} was sent {first:?}");
@@ -166,7 +167,7 @@ async fn join_page_shows_markup_in_a_role_as_text(fixture: &Fixture) -> Result<(
     ensure!(page.status == 200, "{page:?}");
     ensure!(page.text.contains("&lt;script&gt;alert(1)"), "the role is missing: {}", page.text);
     ensure!(!page.text.contains("<script>alert") && !page.text.contains("<img src="), "{}", page.text);
-    // Showing the page does not use up the invite.
+    // Joining still works, which shows that viewing the invite's web page did not use up the invite.
     stranger.post("/join", json!({"invite": invite, "display_name": "Ann"})).await?.expect_status(201).map(drop)
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the MCP endpoint on real processes with two gateways: bad input, limits, and failures.
 //!
-//! The checks of one test share a cluster, and each check has a meshwork of its own.
+//! Each test runs several check functions on one shared cluster. Each check has its own meshwork (team of agents).
 
 /// Runs the checks one after the other, and fails with the errors of all checks that failed.
 macro_rules! run_checks {

@@ -69,16 +69,17 @@ async fn send_cut_off_by_a_dying_editor_and_repeated_arrives_once(fixture: &Fixt
     let texts: Vec<String> = (0..12).map(|number| format!("message {number}")).collect();
     for (lifetime_ms, text) in (0..).zip(&texts) {
         let message = json!({"to": "bob", "text": text, "key": text});
-        // Simulate an editor that dies at a different point of each call. Ignore the result, because a dead editor
-        // would never read it.
+        // Simulate an editor that dies during the call, a little later in each iteration. Ignore the result, because a
+        // dead editor would never read it.
         let _ = timeout(Duration::from_millis(lifetime_ms), alice.raw_call("send", message.clone())).await;
         fixture.on_second_gateway(&alice).call("send", message).await?;
     }
     expect_messages(&bob, &texts).await
 }
 
-/// Checks that a message to a linked meshwork arrives only once. Each `send` call delivers all messages in the outbox,
-/// so concurrent calls deliver the same messages.
+/// Checks that a message to another meshwork (team of agents) arrives only once. Such messages wait in the sender's
+/// outbox, and each `send` call tries to deliver the whole outbox. Concurrent calls therefore try to deliver the same
+/// messages.
 async fn message_that_two_gateways_deliver_over_a_link_arrives_once(fixture: &Fixture) -> Result<()> {
     let [a, b, c, d] = fixture.team("near", ["a", "b", "c", "d"]).await?;
     let [bob] = fixture.team("far", ["bob"]).await?;
@@ -120,7 +121,8 @@ async fn retry_with_the_same_call_id_does_not_undo_a_later_write(fixture: &Fixtu
     let call = alice.with_header("conclave-call", "call-1");
     let write = json!({"key": "plan", "value": "by alice"});
     let first = call.call("scratchpad_set", write.clone()).await?;
-    // Bob sends the same `conclave-call` header. He is a different agent, so his call does not count as a repeat.
+    // Bob sends the same call id as Alice in the `conclave-call` header. He is a different agent, so his call does not
+    // count as a retry of hers.
     let later = json!({"key": "plan", "value": "by bob"});
     bob.with_header("conclave-call", "call-1").call("scratchpad_set", later).await?;
     let second = fixture.on_second_gateway(&call).call("scratchpad_set", write).await?;

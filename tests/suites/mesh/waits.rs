@@ -1,4 +1,5 @@
-//! Tests the ways in which a call of the `wait` tool ends, the confirmation of received messages, and the event stream.
+//! Tests the MCP tool `wait`: the ways in which a call ends, and how a call marks earlier messages as received. Also
+//! tests the event stream.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +74,8 @@ async fn editor_that_dies_during_a_wait_gets_its_messages_later(fixture: &Fixtur
     let [alice, bob] = fixture.team("dying", ["alice", "bob"]).await?;
     drop(OpenWait::begin(&bob).await?);
     wait_for_agent_status(&bob, |status| status != "waiting").await?;
-    // This time the editor dies while the answer is on its way.
+    // In the second case, the editor dies after a message was sent to it, but before it reads the response to its
+    // `wait` call.
     let wait = OpenWait::begin(&bob).await?;
     send(&alice, "bob", "never read").await?;
     drop(wait);

@@ -1,4 +1,5 @@
-//! Checks that only one window at a time acts as an agent, on whichever gateway it calls.
+//! Checks that only one window (running editor) at a time can act as a given agent, even if the windows call different
+//! gateways.
 
 use anyhow::{Result, ensure};
 use conclave_tests::mesh::{Window, create_account_key};

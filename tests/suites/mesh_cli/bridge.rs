@@ -32,7 +32,8 @@ async fn every_version_lists_and_calls_tools(owner: &User) -> Result<()> {
         assert_contains(&bob.handshake.to_string(), &[protocol, "meshcode_wait"]);
         let list = bob.request("tools/list", json!({})).await?;
         assert_eq!(list["result"]["tools"].as_array().map(Vec::len), Some(20), "{protocol}: {list}");
-        // This call succeeds only if the bridge of the previous iteration released the agent `bob` when it closed.
+        // Each iteration starts a new bridge (local MCP server) that acts as the agent `bob`. This call succeeds only
+        // if the previous bridge released the agent when it closed.
         let status = bob.call("status", json!({})).await?;
         assert_eq!(status["meshwork"], "versions", "{protocol}: {status}");
         let unknown = bob.request("tools/call", json!({"name": "no_such_tool", "arguments": {}})).await?;
@@ -103,8 +104,8 @@ async fn editor_that_ends_during_a_wait_frees_its_agent(
     bob.close().await
 }
 
-/// A killed bridge cannot release its lease on the agent, so the next bridge must call `take_over` to act as that
-/// agent.
+/// Checks that no message is lost when the MCP bridge process is killed. A killed bridge cannot release its exclusive
+/// lease to act as the agent, so the next bridge must call `take_over`.
 async fn killed_bridge_loses_no_message(owner: &User, mesh: &str, protocol: &'static str) -> Result<()> {
     let alice = owner.create_team(mesh).await?;
     let mut bob = BridgeProcess::of_bob(owner, mesh, protocol).await?;

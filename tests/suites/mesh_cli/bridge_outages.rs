@@ -56,8 +56,8 @@ async fn send_to_a_dying_gateway_arrives_once(cluster: &mut Cluster, owner: &Use
     // Pause the gateway, so that it cannot answer the next call before the test kills it.
     send_signal(cluster.gateway_pid(), Signal::STOP)?;
     let send = bob.begin_call("send", json!({"to": "alice", "text": "once"})).await?;
-    // The bridge reads requests in order and answers a ping without the gateway. The answer thus proves that the bridge
-    // has read the `send` call above.
+    // The bridge reads requests in order, and answers a ping itself, without asking the gateway. The answer to this
+    // ping thus proves that the bridge has read the `send` call above.
     bob.request("ping", json!({})).await?;
     cluster.restart_gateway()?;
     let sent = bob.answer(send).await?;
@@ -84,7 +84,8 @@ async fn call_whose_answer_is_lost_is_repeated(owner: &User) -> Result<()> {
     alice.call("send", json!({"to": "bob", "text": "not lost"})).await?;
     relay.cut_connection_at_text("\"result\"");
     assert_eq!(texts(&bob.call("wait", json!({})).await?), ["not lost"]);
-    // When the bridge repeats the `wait` call, it asks only for the rest of the default waiting time of 50 s.
+    // The `wait` call has a default timeout of 50 s. When the bridge retries the call, it must ask only for the
+    // remaining time.
     let requests = relay.take_requests();
     let seconds =
         requests.rsplit_once("\"seconds\":").and_then(|(_, rest)| rest.split('}').next()?.parse::<u64>().ok());
@@ -96,7 +97,8 @@ async fn editor_that_starts_without_a_gateway_gets_its_tools_later(owner: &User)
     owner.create_team("late").await?;
     let listen = free_address()?;
     let user = User::new(&format!("http://{listen}"), &owner.key)?;
-    // `--hold 1` limits each call to one second, so the MCP bridge soon stops retrying the missing gateway.
+    // `--hold 1` limits each call to one second, so the MCP bridge soon gives up on the gateway, which is not reachable
+    // yet.
     let mut bob = BridgeProcess::start(user.mesh(&["serve", "late/bob", "--hold", "1"])?, OLD_PROTOCOL).await?;
     assert_eq!(bob.handshake["capabilities"]["tools"]["listChanged"], true);
     assert_contains(&bob.handshake["instructions"].to_string(), &["unavailable", "mesh doctor"]);

@@ -16,7 +16,7 @@ use crate::user::{User, WITHIN};
 pub const OLD_PROTOCOL: &str = "2025-06-18";
 pub const EDITOR_NAME: &str = "test-editor";
 
-/// A running bridge. Dropping it kills the process.
+/// A running bridge: the local MCP server that relays an editor's calls to a gateway. Dropping it kills the process.
 pub struct BridgeProcess {
     child: Child,
     input: Option<ChildStdin>,
@@ -30,7 +30,7 @@ pub struct BridgeProcess {
 }
 
 impl BridgeProcess {
-    /// Starts a bridge for the agent bob.
+    /// Starts a bridge (the process that relays an editor's MCP calls to the gateway) for the agent `bob`.
     pub async fn of_bob(user: &User, mesh: &str, protocol: &'static str) -> Result<BridgeProcess> {
         BridgeProcess::start(user.mesh(&["serve", &format!("{mesh}/bob")])?, protocol).await
     }
@@ -74,7 +74,8 @@ impl BridgeProcess {
         self.begin_request("tools/call", params).await
     }
 
-    /// Waits for the answer or the tool error of a call.
+    /// Waits for the response to the tool call `id`, and returns its JSON content: the tool's result or the tool's
+    /// error.
     pub async fn answer(&mut self, id: u64) -> Result<Value> {
         let response = self.response(id.into()).await?;
         let text = response["result"]["content"][0]["text"].as_str();
@@ -110,7 +111,8 @@ impl BridgeProcess {
         Ok(input.write_all(format!("{line}\n").as_bytes()).await?)
     }
 
-    /// Closes the bridge's input, as the end of an editor does, and waits until the bridge has exited successfully.
+    /// Closes the bridge's standard input, as an editor does when it quits. Then waits until the bridge has exited
+    /// successfully.
     pub async fn close(mut self) -> Result<()> {
         self.input = None;
         let status = timeout(WITHIN, self.child.wait()).await.context("the bridge does not end")??;
@@ -118,7 +120,8 @@ impl BridgeProcess {
         Ok(())
     }
 
-    /// Sends a signal while the input stays open, and returns the exit code, if the bridge exited by itself.
+    /// Sends a signal to the bridge without closing its standard input. Returns the exit code, or `None` if the signal
+    /// killed the process.
     pub async fn end_with_signal(mut self, signal: Signal) -> Result<Option<i32>> {
         send_signal(self.child.id(), signal)?;
         Ok(timeout(WITHIN, self.child.wait()).await.context("the bridge does not end")??.code())

@@ -1,4 +1,5 @@
-//! Tests the verbs that start an editor or that an editor starts: `run`, `doctor`, `hook` and `headers`.
+//! Tests the subcommands that start an editor, check its setup or are called by it: `run`, `doctor`, `hook` and
+//! `headers`.
 
 use std::os::unix::fs::PermissionsExt;
 
@@ -95,8 +96,9 @@ async fn hook(user: &User, input: &str) -> Result<String> {
 
 async fn headers_command_prints_one_stable_window_id_per_editor_process(user: &User) -> Result<()> {
     user.create_team("direct").await?;
-    // `mesh headers` takes its nearest ancestor process that is not a shell for the editor. Normally that is this test
-    // process. A shell started through a link with another name counts as a second editor.
+    // `mesh headers` assumes that the editor is its nearest ancestor process that is not a shell. Normally that is this
+    // test process. To simulate a second editor, start a shell through a symbolic link whose name is not that of a
+    // shell.
     let second_editor = user.programs().join("second-editor");
     std::os::unix::fs::symlink("/bin/sh", &second_editor)?;
     let mut answers = Vec::new();

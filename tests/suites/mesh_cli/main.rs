@@ -1,6 +1,6 @@
 //! Runs `conclave mesh …` as users and editors do, against real clusters.
 //!
-//! Each test starts one cluster and runs several checks on it. Each check has a meshwork of its own.
+//! Each test starts one cluster and runs several checks on it. Each check uses a separate team of agents (meshwork).
 
 mod bridge;
 mod bridge_outages;

@@ -43,7 +43,7 @@ impl Relay {
         self.state.lock().cut_at = Some(text);
     }
 
-    /// Returns everything that clients have sent since the last call.
+    /// Returns everything that clients have sent through the relay since this method was last called.
     pub fn take_requests(&self) -> String {
         std::mem::take(&mut self.state.lock().requests)
     }

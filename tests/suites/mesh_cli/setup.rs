@@ -34,8 +34,8 @@ const DESKTOP_FILE: &str = if cfg!(target_os = "macos") {
 } else {
     ".config/Claude/claude_desktop_config.json"
 };
-/// Each editor's name, its configuration file, and its expected `hold` parameter (the longest wait in seconds). Paths
-/// are relative to the home folder, and the folder `code` is the workspace.
+/// Each editor's name, its configuration file, and the `hold` parameter expected in that file (the maximum duration of
+/// a `wait` call, in seconds). Paths are relative to the home folder. The folder `code` is the workspace.
 const EDITORS: [(&str, &str, &str); 7] = [
     ("claude-code", "code/.mcp.json", "3600"),
     ("cursor", "code/.cursor/mcp.json", "50"),
@@ -127,8 +127,8 @@ fn write_file(user: &User, file: &str, content: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Returns the program and the arguments with which an editor's configuration file starts the bridge. JSON and TOML
-/// write strings and lists alike, so the same search serves both.
+/// Extracts the command that starts the MCP bridge from an editor's configuration file, and returns its program and
+/// arguments. The same text search works for JSON and TOML, because both write strings and lists alike.
 fn parse_bridge_command(configuration: &str) -> Result<(String, Vec<String>)> {
     let serve = configuration.find("\"serve\"").context("no entry of the bridge")?;
     let start = configuration[..serve].rfind('[').context("no list of arguments")?;

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 /// Time limit for a command or an answer, far above the normal duration.
 pub const WITHIN: Duration = Duration::from_secs(45);
 
-/// Starts a cluster with one host, and returns it with the owner of an account.
+/// Starts a cluster with one host and creates an account. Returns the cluster and the user who owns the account.
 pub async fn start_cluster_with_account_owner() -> Result<(Cluster, User)> {
     let cluster = Cluster::start(1, 1).await?;
     let owner = User::new(&cluster.address(), &create_account_key(&cluster, "olivia").await)?;
@@ -101,7 +101,7 @@ impl User {
         Ok(Window::of_agent(&self.address, &self.key, mesh, "alice"))
     }
 
-    /// Returns the agent bob as listed on the board (the status overview) of the meshwork `mesh`.
+    /// Returns the entry of the agent `bob` in the status overview of the team `mesh`.
     pub async fn bob(&self, mesh: &str) -> Result<Value> {
         let board = self.account().get(&format!("/meshworks/{mesh}/board")).await?.expect_status(200)?;
         let mut agents = board["agents"].as_array().into_iter().flatten();

@@ -14,7 +14,8 @@ use crate::packages::{describe, find_inspector, isolated_command};
 use crate::{DEFAULT_CLAIM_TTL, with_cluster};
 
 const TOOLS: usize = 20;
-/// Values of the inspector's `--protocol-era`: MCP with `initialize`, and the newest version without it.
+/// Values of the MCP inspector's flag `--protocol-era`. `legacy` selects an MCP version that begins with `initialize`.
+/// `modern` selects the newest version, which has no `initialize`.
 const ERAS: [&str; 2] = ["legacy", "modern"];
 /// Exit codes of the inspector.
 const SUCCESS: i32 = 0;
@@ -31,7 +32,7 @@ enum Transport {
 struct Inspector<'a> {
     /// Paths of the Node.js executable and of the inspector's main script.
     program: &'a [PathBuf; 2],
-    /// Home folder of the inspector and the bridge.
+    /// Home folder for the MCP inspector and for the local MCP server (the bridge) that it starts.
     home: &'a Path,
     address: &'a str,
     key: &'a str,
@@ -63,8 +64,8 @@ async fn inspector_lists_and_calls_tools_over_http_and_through_the_bridge() {
 
 impl Inspector<'_> {
     async fn check(&self) -> Result<()> {
-        // Each run of the inspector counts as a new editor window, and only one window per agent may be live (allowed
-        // to act). Each call that makes its window live therefore uses a different agent.
+        // The gateway sees each run of the MCP inspector as a new editor window, and lets only one window at a time act
+        // as an agent. The test therefore needs a separate agent for each run that acts as one.
         Window::new(self.address, self.key).create_meshwork(&self.mesh(), &["alice", "bob", "carol"]).await?;
 
         // `--strict` makes the inspector fail if a tool has a schema that some editors or models refuse.
@@ -91,7 +92,8 @@ impl Inspector<'_> {
         format!("{:?}-{}", self.transport, self.era).to_lowercase()
     }
 
-    /// Calls a tool, named without `meshcode_`, and returns its answer or its tool error.
+    /// Calls a tool, and returns its answer or its tool error. `tool` is the tool's name without the prefix
+    /// `meshcode_`.
     async fn call(&self, agent: &str, tool: &str, arguments: Value, exit_code: i32) -> Result<Value> {
         let tool = format!("meshcode_{tool}");
         let flags = ["--method", "tools/call", "--tool-name", &tool, "--tool-args-json", &arguments.to_string()];

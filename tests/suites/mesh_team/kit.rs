@@ -1,4 +1,5 @@
-//! Runs the acceptance kit `mcp`, an external test program that simulates editors with the official Python SDK for MCP.
+//! Runs the acceptance kit named `mcp`. The kit is an external test program that simulates editors by using the
+//! official Python SDK for MCP.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -11,13 +12,14 @@ use futures::future::try_join_all;
 use crate::packages::{describe, find_python, isolated_command};
 use crate::{DEFAULT_CLAIM_TTL, print_result, with_cluster};
 
-/// Environment variable that names the folder of the acceptance kits. These are external test programs, and are not
-/// part of this repository.
+/// Environment variable that names the folder of the acceptance kits. The kits are test programs that are not part of
+/// this repository.
 const KITS: &str = "CONCLAVE_ACCEPTANCE";
 /// Values for the `--protocol` flag of the acceptance kit, an external test program. With `auto` the kit uses the
 /// newest MCP version. `2025-06-18` is the version that Codex uses.
 const PROTOCOLS: [&str; 2] = ["auto", "2025-06-18"];
-/// The kit's last line if all scenarios pass. A skipped scenario does not count as passed.
+/// Last output line of the acceptance kit (an external test program) if all its scenarios pass. A skipped scenario does
+/// not count as passed.
 const ALL_PASSED: &str = "56 passed, 0 failed";
 /// Number of lines that the test prints from the end of the external test program's output.
 const PRINTED_LINES: usize = 3;

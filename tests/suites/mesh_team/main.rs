@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(240);
 /// The default of `--mesh-claim-ttl`, for tests in which no agent's claim on a task expires.
 const DEFAULT_CLAIM_TTL: Duration = Duration::from_secs(30 * 60);
 
-/// Lock held by the running test. The tests depend on timing, and each of them keeps two cores busy.
+/// Lock that makes the tests run one at a time. The tests depend on timing, and each of them keeps two cores busy.
 static ALONE: Mutex<()> = Mutex::const_new(());
 
 /// Runs a test on a new cluster of three hosts. Prints the end of the nodes' logs if the test fails.

@@ -20,8 +20,8 @@ pub fn find_python() -> Result<PathBuf> {
     find("venv/bin/python3", "the MCP SDK is not installed (cargo xtask test does, where there are python3 and npm)")
 }
 
-/// Returns the Node that runs the inspector, and the inspector's main script. The inspector needs Node 22.19, which is
-/// newer than the Node that the other suites accept, so `tests/mesh` pins its own.
+/// Returns the paths of a Node executable and of the main script of the MCP Inspector. The Inspector needs Node 22.19,
+/// which is newer than the other test suites require. So `tests/mesh` installs its own pinned Node.
 pub fn find_inspector() -> Result<[PathBuf; 2]> {
     // npm writes `.package-lock.json` last, so the file proves that the installation is complete.
     find("node_modules/.package-lock.json", "the inspector is not installed (cargo xtask test does, where npm is)")?;

@@ -28,12 +28,13 @@ use crate::{print_result, with_cluster};
 const MESH: &str = "team";
 const AGENTS: [&str; 3] = ["alice", "bob", "carol"];
 /// Duration of an agent's claim (lease) on a task: twice the time of a failover. A claim may still expire during a
-/// failover, but a task fails only after three expired claims.
+/// failover. The test tolerates that, because a task fails only after three expired claims.
 const CLAIM_TTL: Duration = Duration::from_secs(4);
 /// Number of tasks that the test adds in each round before it kills processes, so that the agents are busy during the
 /// kills.
 const TASKS_BEFORE_KILLS: usize = 3;
-/// Tasks that a round adds after its kills. The agents must finish them while the killed processes are down.
+/// Number of tasks that the test adds in each round after it has killed processes. The agents must finish these tasks
+/// while the killed processes are down.
 const TASKS_AFTER_KILLS: usize = 2;
 const TASKS: usize = ROUNDS.len() * (TASKS_BEFORE_KILLS + TASKS_AFTER_KILLS);
 
@@ -47,10 +48,12 @@ const ROUNDS: [Round; 6] = [
 ];
 
 struct Round {
-    /// True if one agent is suspended while it holds a task, until another agent has finished that task.
+    /// True if the test suspends an agent that holds a task. The agent stays suspended until another agent has finished
+    /// that task.
     suspends: bool,
     kills: &'static [Victim],
-    /// Name of a tool. The test kills the processes in `kills` as soon as an agent announces a call of this tool.
+    /// Name of an MCP tool. The test kills the processes in `kills` as soon as an agent reports that it is about to
+    /// call this tool.
     during_call: &'static str,
 }
 
@@ -58,7 +61,7 @@ struct Round {
 enum Victim {
     Leader,
     Follower,
-    /// The gateway that serves the tool call that an agent has just announced.
+    /// The gateway to which an agent is about to send a tool call, as the agent has just reported to the test.
     Gateway,
 }
 
@@ -102,9 +105,9 @@ impl<'a> Team<'a> {
         for (number, round) in ROUNDS.iter().enumerate() {
             self.play(round).await.with_context(|| format!("round {}", number + 1))?;
         }
-        // An agent reads its inbox in order. So once all agents have received the first broadcast, they have sent all
-        // their questions. After the second broadcast they have sent all answers, and after the third they have
-        // received all answers.
+        // An agent reads its inbox in order. So once all agents have received "no more tasks", they have sent all their
+        // questions. After "no more questions" they have sent all answers, and after "stop" they have received all
+        // answers.
         for broadcast in ["no more tasks", "no more questions", "stop"] {
             self.planner.broadcast(broadcast).await?;
             let is_broadcast = |event: &Event| matches!(event, Event::Received { text, .. } if text == broadcast);
@@ -159,8 +162,8 @@ impl<'a> Team<'a> {
         Ok(())
     }
 
-    /// Resumes the suspended agent after another agent has finished its task. Checks that the resumed agent's late call
-    /// of the tool `done` changes nothing.
+    /// Resumes the suspended agent, whose task another agent has finished in the meantime. Checks that the resumed
+    /// agent's late call of the tool `done` changes nothing.
     async fn resume_and_check_late_report(&mut self) -> Result<()> {
         let (agent, id) = self.agents.wait_for_suspension().await?;
         let before = self.planner.task(&id).await?;

@@ -1,4 +1,4 @@
-//! A cluster whose project `default` accepts the tokens of a running provider.
+//! A test cluster whose project `default` accepts the tokens of a running OIDC identity provider.
 
 use std::path::Path;
 use std::time::SystemTime;
@@ -15,7 +15,7 @@ use serde_json::json;
 use crate::provider::{AUDIENCE, CLIENT_ID, Provider};
 
 pub const PROJECT: &str = "projects/default";
-/// Resource name of the identity provider that accepts access tokens.
+/// Resource name of the identity provider that is configured to accept OAuth access tokens.
 pub const SERVICES: &str = "projects/default/identityProviders/services";
 /// Resource name of the identity provider that is configured to accept OIDC ID tokens.
 pub const PEOPLE: &str = "projects/default/identityProviders/people";

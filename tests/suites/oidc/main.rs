@@ -1,8 +1,8 @@
 //! Tests the tokens of a real OpenID Connect provider, npm's `oidc-provider`, against a real cluster. The gateway
 //! fetches the provider's keys over HTTPS and trusts the provider's CA through `SSL_CERT_FILE`.
 //!
-//! All checks share one cluster and one provider. The last check deletes the cluster's `IdentityProvider` record for
-//! access tokens.
+//! All checks share one cluster and one provider. The check that runs last deletes the `IdentityProvider` record
+//! through which the cluster accepts the provider's access tokens.
 
 mod fixture;
 mod provider;
@@ -26,7 +26,7 @@ use tokio::time::timeout;
 
 use crate::fixture::{Fixture, PEOPLE, PROJECT, ROOM, SERVICES};
 
-/// The promised time within which a revocation ends an open stream.
+/// Time within which Conclave promises to end an open stream after the stream's token is revoked.
 const REVOKED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test]
@@ -113,7 +113,8 @@ async fn token_without_an_asymmetric_signature_is_refused(fixture: &mut Fixture)
 }
 
 async fn new_key_is_accepted_and_the_replaced_key_is_refused(fixture: &mut Fixture) -> Result<()> {
-    // The gateway must not see this token before the rotation, because gateways cache verified tokens.
+    // Get a token with the old key, but do not use it before the key is rotated. The gateway would cache the token as
+    // verified, and still accept it afterwards.
     let old = fixture.staff_token("ES256", "ada").await?;
     fixture.provider.run(json!({"command": "rotateKey"})).await?;
     let new = fixture.staff_token("ES256", "ada").await?;
@@ -169,7 +170,7 @@ async fn deleting_the_provider_ends_an_open_stream(fixture: &mut Fixture) -> Res
     Ok(())
 }
 
-/// Opens a stream and waits for its first element, which proves that the gateway has accepted the token.
+/// Opens a stream and waits for its first response, which proves that the gateway has accepted the token.
 async fn open_stream(fixture: &Fixture, token: &str) -> Result<EventStream<FollowMessagesRequest>> {
     let request = FollowMessagesRequest { parent: ROOM.into(), ..Default::default() };
     let mut stream = fixture.client(token).await?.follow_messages(request).await?;

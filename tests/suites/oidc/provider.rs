@@ -23,7 +23,8 @@ pub const AUDIENCE: &str = "urn:conclave:rooms";
 /// The provider's only client, which is the audience of id tokens.
 pub const CLIENT_ID: &str = "app";
 
-/// Returns the folder of the provider's packages. If Node.js or the packages are missing, the error says which.
+/// Returns the folder with the npm packages of the test's identity provider. If Node.js or the packages are missing,
+/// the error says which.
 pub fn find_packages() -> Result<PathBuf> {
     require_nodejs()?;
     let own = || Path::new(env!("CARGO_MANIFEST_DIR")).join("identity");

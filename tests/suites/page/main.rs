@@ -36,7 +36,8 @@ struct Dev {
     /// Keeps the stdout pipe open, because the process would exit when writing to a closed pipe.
     _output: Lines<BufReader<ChildStdout>>,
     link: String,
-    /// The process's temporary folder. The test owns and removes it, because a killed process cannot clean up.
+    /// Temporary folder of the `conclave dev` process. The test owns and removes it, because a killed process cannot
+    /// clean up.
     _temporary: TempDir,
 }
 
@@ -66,7 +67,7 @@ impl Dev {
     }
 }
 
-/// Two browser windows with two users in the same room.
+/// Two browser windows that show the same room, each for a different user.
 struct Pair {
     browser: Browser,
     ada: Window,
@@ -88,7 +89,7 @@ impl Pair {
         Ok(Pair { browser, ada, bela })
     }
 
-    /// Waits until both windows satisfy the predicate.
+    /// Waits until the pages in both browser windows satisfy the predicate.
     async fn both(&mut self, what: &str, predicate: impl Fn(&PageState) -> bool) -> Result<PageState> {
         self.browser.until(self.ada, what, &predicate).await?;
         self.browser.until(self.bela, what, &predicate).await

@@ -16,9 +16,10 @@ use tokio::time::timeout;
 
 use super::{DARK, LIGHT, ROOM, TEST_WITHIN, kit, save_screenshot};
 
-/// Size of the pasted picture. Together with its encoding overhead, it becomes a 5 MB value in the document.
+/// Size of the pasted picture. The size is 100 bytes below 5 MiB, so that the picture and its encoding overhead
+/// together make a 5 MB value in the document.
 const PICTURE_BYTES: usize = (5 << 20) - 100;
-/// Approximate space left in the document before the page writes to it.
+/// Approximate number of bytes by which the document is below its size limit before the web page writes to it.
 const FREE_BYTES: usize = 1 << 20;
 const PARAGRAPH: &str = "This paragraph was typed below a picture of 5 MB.";
 

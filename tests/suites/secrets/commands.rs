@@ -98,7 +98,8 @@ fn revoke_and_restore_participant(owner: &Shell, key: &str) -> Result<()> {
 }
 
 fn put_and_delete_provider(operator: &Shell, owner: &Shell) -> Result<()> {
-    // The test holds the issuer's port, so a gateway that fetches public keys reaches no other program.
+    // The test binds the port in the issuer's URL itself. If a gateway tries to fetch the issuer's public keys, it then
+    // cannot reach an unrelated program.
     let port = TcpListener::bind("127.0.0.1:0")?;
     let issuer = format!("http://{}", port.local_addr()?);
     let file = format!("\u{feff}issuer = '{issuer}'\naudience = 'conclave'\n[[rules]]\nscopes = ['rooms.read']\n");

@@ -15,8 +15,8 @@ use tokio::net::TcpStream;
 
 use crate::shell::Shell;
 
-// Marker strings that the test searches for in files. They contain no repetition, so they stay readable in compressed
-// files.
+// Marker strings that the test searches for in files. They contain no repetition, so compression leaves them unchanged
+// and the search also finds them in compressed files.
 const SECRET_MARKER: &str = "q7Zk2VxN9bTw4LmC8yHs1RdG6pJf3UaE";
 const STATE_MARKER: &str = "W5nB0tKc7XgM2vQy9DhL4sFz8jPr1eYu";
 const MESSAGE_MARKER: &str = "h3Ai6OwT1kSx8NbV5mZq0GdR7yCl2fJp";
@@ -82,8 +82,8 @@ async fn secret_survives_a_restart_and_appears_in_no_file_log_metric_or_event() 
     Ok(())
 }
 
-/// Saves the output of the [`VIEWS`] and the metrics of all nodes in the cluster's folder, beside the data folders and
-/// the logs.
+/// Saves the output of each command in [`VIEWS`], and the metrics of all nodes. The files go into the cluster's folder,
+/// beside the data folders and the logs.
 async fn save_command_output_and_metrics(cluster: &Cluster, owner: &Shell, moment: &str) -> Result<()> {
     let save = |name: &str, text: String| std::fs::write(cluster.folder().join(format!("{moment}-{name}")), text);
     for (name, command) in VIEWS {
@@ -105,8 +105,8 @@ async fn metrics(address: &str) -> Result<String> {
     Ok(answer)
 }
 
-/// Returns patterns for the bytes themselves, their hexadecimal form, their `Debug` form, and their base64 form at each
-/// of the three alignments that the bytes can have inside a longer value.
+/// Returns search patterns that find `bytes` in raw, hexadecimal, `Debug` and base64 form. Base64 needs three patterns,
+/// because the encoding depends on the offset (modulo 3) of the bytes inside a longer value.
 fn encodings(bytes: &[u8]) -> Vec<Vec<u8>> {
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     let debug = format!("{bytes:?}").replace(['[', ']'], "");
@@ -117,7 +117,8 @@ fn encodings(bytes: &[u8]) -> Vec<Vec<u8>> {
     texts.chain(raw.map(<[u8]>::to_vec)).collect()
 }
 
-/// Returns patterns for the secret digits of a key, both as text and as the bytes that the digits stand for.
+/// Returns grep patterns that find a key's secret part in several encodings. They cover both the hex digits and the
+/// bytes that the digits stand for.
 fn encodings_of_key(key: &str) -> Result<Vec<Vec<u8>>> {
     let digits = &key[key.len() - SECRET_DIGITS..];
     let bytes = (0..SECRET_DIGITS).step_by(2).map(|at| u8::from_str_radix(&digits[at..at + 2], 16));

@@ -23,7 +23,7 @@ impl Shell {
         Ok(shell)
     }
 
-    /// Returns a shell that has only the cluster's addresses.
+    /// Returns a shell whose environment variables give the cluster's addresses, but no credential.
     pub fn without_credential(cluster: &Cluster) -> Shell {
         let hosts: Vec<&str> = (0..cluster.hosts()).map(|host| cluster.host_address(host)).collect();
         Shell { variables: vec![("CONCLAVE_ADDRESS", cluster.address()), ("CONCLAVE_GATEWAY_HOSTS", hosts.join(","))] }

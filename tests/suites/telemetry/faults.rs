@@ -14,7 +14,7 @@ use crate::monitored::{MonitoredCluster, write_continuously};
 use crate::{prometheus, rules};
 
 const SHARDS: u16 = 4;
-/// Alerts that end when all hosts are back.
+/// Alerts that an outage of hosts triggers, and that stop firing when all hosts are back.
 const OUTAGE: [&str; 5] = [
     "ConclaveClusterDown",
     "ConclaveShardWithoutLeader",
@@ -22,7 +22,8 @@ const OUTAGE: [&str; 5] = [
     "ConclaveHostLost",
     "ConclaveShardLacksReplica",
 ];
-/// Lets gateways serve metrics, and lets the cluster mark a silent host as lost within seconds.
+/// Environment variables that make gateways serve metrics, and make the cluster mark an unresponsive host as lost
+/// within seconds.
 const ENVIRONMENT: [(&str, &str); 2] = [("CONCLAVE_GATEWAY_METRICS", "true"), ("CONCLAVE_CLUSTER_REPLACE_AFTER", "3s")];
 
 /// Returns the metric selectors of a rule file, such as `up{job=~"conclave.*"}`. Finds them by their `job` label, which
@@ -37,8 +38,8 @@ fn selectors(rules: &str) -> BTreeSet<&str> {
 }
 
 impl MonitoredCluster {
-    /// Opens connections to the gateway. Then lowers the gateway's limit of open files to slightly above the number
-    /// that it has open.
+    /// Opens connections to the gateway. Then lowers the gateway's limit on file descriptors to slightly above the
+    /// number in use.
     async fn use_up_file_descriptors(&self) -> Result<Vec<TcpStream>> {
         const CONNECTIONS: usize = 100;
         const SPARE: u64 = 15;
@@ -79,7 +80,8 @@ impl MonitoredCluster {
         self.wait_until_firing("ConclaveShardWithoutLeader").await
     }
 
-    /// Restarts the gateway until the alert fires, and lets Prometheus scrape each of the gateway's processes.
+    /// Restarts the gateway until the alert `ConclaveProcessRestarting` fires. After each restart, waits until
+    /// Prometheus has scraped the new process.
     async fn restart_gateway_repeatedly(&mut self) -> Result<()> {
         let start = format!(r#"process_start_time_seconds{{instance="{}"}}"#, self.cluster.gateway_address());
         while self.prometheus.series(&format!("changes({start}[1h]) > 3")).await?.is_empty() {

@@ -1,4 +1,5 @@
-//! A cluster with a real Prometheus that evaluates the alerts, with delays of seconds instead of minutes.
+//! A cluster with a real Prometheus that evaluates the alert rules. The rules' delays are shortened from minutes to
+//! seconds.
 
 use std::fs;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

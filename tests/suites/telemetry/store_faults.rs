@@ -22,7 +22,7 @@ use tokio::time::interval;
 use crate::monitored::{MonitoredCluster, write_continuously};
 use crate::{QUEUE, prometheus, receive};
 
-/// Size of a large item, a little below the limit.
+/// Size of a large item, a little below the maximum item size.
 const LARGE_ITEM_BYTES: usize = 250 << 10;
 /// Number of clients that send large items at the same time.
 const SENDERS: usize = 16;
@@ -56,7 +56,8 @@ async fn repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts() -> R
         return Ok(());
     }
     monitor(Cluster::start_with_binary(1, 1, faults_binary()?)?, async |monitored, client| {
-        // From the host's next start, each sync takes 300 ms longer while this file exists.
+        // Make each log sync take 300 ms longer while this file exists. The setting takes effect at the host's next
+        // start.
         let switch = monitored.cluster.folder().join("slow");
         let point = format!("log-synced:300:{}", switch.display());
         monitored.cluster.set_host_environment(0, "CONCLAVE_SLOW_POINT", Some(&point));
@@ -78,8 +79,9 @@ async fn repeated_crashes_of_a_leader_and_slow_syncs_trigger_their_alerts() -> R
     .await
 }
 
-/// Makes every flush of a running store hang, like a disk that no longer answers when a file is created. Puts a named
-/// pipe in the place of each of the next table files: opening a pipe for writing blocks until the pipe has a reader.
+/// Makes every flush of a running store hang, like a disk that no longer answers when a file is created. Creates named
+/// pipes with the names of RocksDB's next SST files. RocksDB then blocks when it opens such a file, because opening a
+/// pipe for writing waits for a reader.
 fn make_flushes_hang(store: &Path) -> Result<()> {
     for number in 1..=200 {
         match mkfifoat(CWD, store.join(format!("{number:06}.sst")), Mode::RUSR | Mode::WUSR) {
@@ -99,8 +101,8 @@ async fn send_continuously(client: Client, body: Bytes) {
     }
 }
 
-/// The host slows writes when 192 MiB await a flush, and refuses large items from about 320 MiB. Each item counts twice
-/// towards these limits, because both the Raft log and the queue store it.
+/// The host slows writes when 192 MiB of memtable data wait for a flush. It refuses large items when about 320 MiB
+/// wait. Each item counts twice towards these limits, because both the Raft log and the queue store it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes() -> Result<()> {
     if !prometheus::is_installed("hanging_flushes_trigger_the_alerts_for_slowed_and_refused_writes") {
@@ -125,8 +127,8 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
     if !prometheus::is_installed("slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves") {
         return Ok(());
     }
-    // The log keeps few entries, so a new replica must start from a snapshot. With this many items, copying the
-    // snapshot at 1 MiB per second takes a minute.
+    // The test limits the Raft log to a few entries, so a new replica must start from a snapshot. With this many items,
+    // copying the snapshot at 1 MiB per second takes a minute.
     const ITEMS: usize = 256;
     let slow_copies = [("CONCLAVE_HOST_KEEP_LOG_ENTRIES", "10"), ("CONCLAVE_CLUSTER_COPY_MIB_PER_SECOND", "1")];
     monitor(Cluster::start_with(1, 1, &slow_copies).await?, async |monitored, client| {
@@ -135,13 +137,14 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
             try_join_all((0..SENDERS).map(|_| send(&client, body.clone()))).await?;
         }
         monitored.cluster.wait_for_latest_feature_level().await?;
-        // With three hosts, the cluster raises its replication to 3 and begins to copy the shard.
+        // Add two hosts. With three hosts, the cluster raises the number of replicas per shard to 3, and begins to copy
+        // the shard to the new hosts.
         for _ in 0..2 {
             monitored.cluster.add_host(&[]).await?;
         }
         monitored.wait_until_firing("ConclaveMovesStuck").await?;
         // The test runs the alert rule without its usual delay, so the alert also fires briefly for a move that is not
-        // stuck. Wait until the alert has fired in five evaluations.
+        // stuck. To rule that out, wait until Prometheus has found the alert firing in five evaluations of the rule.
         monitored.wait_for_data(r#"count_over_time(ALERTS{alertname="ConclaveMovesStuck"}[1m]) >= 5"#).await?;
         eventually("the step that the runbook names", || async {
             let moves = monitored.cluster.moves().await?;
@@ -154,14 +157,17 @@ async fn slow_copy_of_a_shard_triggers_the_alert_for_stuck_moves() -> Result<()>
 }
 
 /// Corrupts the packs (records that track a batch of queue items) in the write-ahead log of a killed host, and returns
-/// their number. The log's checksums still match, as if a bug or bad memory had changed the packs before the write. A
-/// wrong checksum would make the host replace its whole store instead of stopping one replica.
+/// the number of corrupted packs. The log's checksums still match, as if a bug or bad memory had changed the packs
+/// before the write. The test wants the host to stop only one replica, and a wrong checksum would make the host replace
+/// its whole store.
 fn corrupt_packs(store: &Path) -> Result<usize> {
-    /// The polynomial of CRC-32C. Flipping these bits anywhere in a record keeps the record's checksum.
+    /// The polynomial of CRC-32C, as a bit pattern. XOR-ing it into a record at any offset leaves the record's checksum
+    /// unchanged.
     const FLIPPED_BITS: [u8; 5] = [0xf1, 0x76, 0xec, 0x05, 0x01];
     let [high, low] = ShardId(0).group().0.to_be_bytes();
-    // A put in a RocksDB batch is: 5, column family, key length, key, value length, value. A pack's key is: Raft group,
-    // key class 2, hash slot (2 bytes), room number (8 bytes), record type 0x3e, and more.
+    // A put in a RocksDB batch consists of the byte 5, column family, key length, key, value length and value. The key
+    // of a pack (the record for a batch of queue items) starts with the Raft group, key class 2, hash slot (2 bytes),
+    // room number (8 bytes) and record type 0x3e.
     let is_put_of_pack = |put: &[u8]| put[0] == 5 && put[3..6] == [high, low, 2] && put[16] == 0x3e;
     let mut corrupted = 0;
     for file in (0..3).map(|number| store.join(format!("WAL-{number}"))).filter(|file| file.exists()) {
@@ -183,8 +189,8 @@ async fn corrupt_record_triggers_the_alert_for_a_stopped_replica() -> Result<()>
         return Ok(());
     }
     monitor(Cluster::start(1, 1).await?, async |monitored, client| {
-        // Send two items. Syncing the second item's log entry also makes the record that stores the first item (its
-        // pack) durable.
+        // The record that stores the first item (its pack) must be on disk before the host is killed. Send a second
+        // item, because syncing its log entry also syncs that record.
         send(&client, "first".into()).await?;
         send(&client, "second".into()).await?;
         monitored.cluster.kill_host(0)?;

@@ -1,5 +1,6 @@
-//! Calls gateways with every tool and with a valid, a wrong, an expired and no certificate, and prints a table of the
-//! outcomes. The cases cover the gateway's certificate, and the client's certificate under `--tls-client-ca`.
+//! Calls gateways with each client tool, and prints a table of the outcomes. Each tool is tried with a valid, a wrong,
+//! an expired and a missing certificate. The cases vary both the gateway's certificate and, with `--tls-client-ca`, the
+//! client's certificate.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,7 @@ use crate::{ROOM, with_tls_cluster};
 /// Lifetime of the certificate that expires while its gateway runs. A gateway does not start with an expired
 /// certificate, so the lifetime must exceed the time that a gateway needs to start.
 const SHORT_LIFETIME: Duration = Duration::from_secs(5);
-/// Number of programs that run at once.
+/// Number of client programs that call the gateway at the same time.
 const CONCURRENT_CALLS: usize = 2;
 
 struct Case {
@@ -38,7 +39,7 @@ enum Expected {
     Served,
     /// The client rejects the gateway's certificate, and its error message mentions a certificate.
     CertificateRejected,
-    /// The call fails. Most clients report only a broken connection.
+    /// The call fails with any error. Most clients report only a broken connection, not its cause.
     Refused,
 }
 
@@ -95,7 +96,8 @@ async fn call_and_print_table(tools: &[Tool], cases: &[Case], token: &str) -> Re
     Ok(())
 }
 
-/// Starts one gateway for each kind of server certificate. The clients have no certificates.
+/// Starts four gateways: with a valid certificate, with an expired one, with one from another CA, and without TLS. The
+/// clients have no certificates.
 async fn start_gateways_for_certificate_cases(
     cluster: &Cluster,
     certificates: &ClusterCertificates,
@@ -107,7 +109,8 @@ async fn start_gateways_for_certificate_cases(
     let valid = start_gateway(cluster, Some(&certificates.gateway), None)?;
     let wrong = start_gateway(cluster, Some(&other_ca.issue("gateway", GATEWAY_IP)?), None)?;
     let plain = start_gateway(cluster, None, None)?;
-    // Each gateway must be running, so that no call below fails only because the port is closed.
+    // Wait until each gateway is running. Otherwise a call that should fail because of TLS could fail merely because
+    // the port is closed.
     wait_until_serving(&valid, &certificates.ca.network(None)?, token).await?;
     wait_until_serving(&wrong, &other_ca.network(None)?, token).await?;
     wait_until_serving(&plain, &Network::System, token).await?;
@@ -133,7 +136,8 @@ async fn start_gateways_for_certificate_cases(
     Ok((cases, vec![valid, wrong, expired, plain]))
 }
 
-/// Starts a gateway that requires client certificates. The cases differ only in the client's certificate.
+/// Starts a gateway that requires client certificates, and returns it with the test cases to run against it. The cases
+/// differ only in the client's certificate.
 async fn client_certificate_cases(
     cluster: &Cluster,
     certificates: &ClusterCertificates,
@@ -158,7 +162,8 @@ async fn client_certificate_cases(
     Ok((cases, gateway))
 }
 
-/// Starts a gateway with the web page, which openssl requests, and with reflection, which grpcurl needs.
+/// Starts a gateway that serves the web page and gRPC reflection. The openssl cases request the page, and grpcurl needs
+/// reflection.
 fn start_gateway(
     cluster: &Cluster,
     certificate: Option<&CertificateFiles>,

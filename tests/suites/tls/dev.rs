@@ -80,7 +80,8 @@ async fn commands_printed_by_dev_with_tls_work_and_its_ca_survives_a_restart() -
     .await
 }
 
-/// Starts the cluster, and returns the `export` line and the three commands that the cluster prints.
+/// Starts `conclave dev`, and returns the four shell lines that it prints: an `export` line and three `conclave`
+/// commands.
 async fn start_dev(data: &Path) -> Result<(Running, [String; 4])> {
     let mut command = Command::new(binary()?);
     command.args(["dev", "--tls", "--shards", "2", "--listen", "127.0.0.1:0", "--data"]).arg(data);

@@ -60,7 +60,8 @@ async fn check_internal_port_needs_certificate(cluster: &Cluster, certificates: 
     Ok(())
 }
 
-/// Opens Raft peer streams to host 0 in the name of host 1. Only host 1's certificate may succeed.
+/// Opens Raft peer streams to host 0 while claiming to be host 1, each with a different certificate. Host 0 must accept
+/// only the stream with host 1's certificate.
 async fn check_peer_must_hold_its_own_certificate(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let node = fetch_host_status(cluster, 1).await?.node_uuid;
     let open = async |certificate: &CertificateFiles| {
@@ -90,8 +91,8 @@ async fn open_peer_stream(network: &Network, address: &str, node: Bytes) -> Resu
     Ok(answer.await.map(drop))
 }
 
-/// Checks that the dialer refuses a server that presents host 1's certificate at another address. A host would refuse
-/// to start with a certificate for another address, so the test uses a gateway as the server.
+/// Checks that a node refuses to connect to a server whose certificate is for another address, here that of host 1. A
+/// host would refuse to start with such a certificate, so the test uses a gateway as the server.
 async fn check_dialer_refuses_wrong_name(cluster: &Cluster, certificates: &ClusterCertificates) -> Result<()> {
     let CertificateFiles { cert, key } = &certificates.hosts[1];
     let flags = [format!("--tls-cert={}", cert.display()), format!("--tls-key={}", key.display())];

@@ -67,7 +67,8 @@ async fn check_broken_key_keeps_old_certificate(cluster: &Cluster, certificates:
 /// Moves all nodes to a new CA in three steps: trust both CAs, replace the certificates, trust only the new CA.
 async fn rotate_ca(cluster: &mut Cluster, old: &ClusterCertificates) -> Result<()> {
     let new = ClusterCertificates::issue(TestCa::create(cluster.folder(), "new-ca")?, cluster.host_addresses())?;
-    // The rotation overwrites the old files, so this caller needs files of its own.
+    // Issue a client certificate from the old CA, into separate files. The rotation overwrites the cluster's existing
+    // certificate files.
     let old_caller = old.ca.issue("old-caller", "caller.invalid")?;
     let (old_ca, new_ca) = (old.ca.authority.certificate_pem(), new.ca.authority.certificate_pem());
 
@@ -79,7 +80,8 @@ async fn rotate_ca(cluster: &mut Cluster, old: &ClusterCertificates) -> Result<(
     }
     old.caller.overwrite_with(&new.caller)?;
     old.gateway.overwrite_with(&new.gateway)?;
-    // This caller trusts only the new CA, so it is served only by hosts that present their new certificates.
+    // The caller keeps its old certificate, but now trusts only the new CA. It can therefore connect only to hosts that
+    // present their new certificates.
     let old_caller = new.ca.network(Some(&old_caller))?;
     wait_until_hosts_accept_caller(cluster, &old_caller).await.context("with new certificates")?;
 

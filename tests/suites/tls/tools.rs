@@ -44,7 +44,8 @@ pub enum Tool {
 }
 
 impl Tool {
-    /// Returns every tool, or for a tool that is missing on this machine an error that names the tool.
+    /// Returns one result for each tool. If a tool is missing on this machine, its result is an error that names the
+    /// tool.
     pub fn find_all() -> Vec<Result<Tool>> {
         let grpcurl = std::env::var_os(GRPCURL).map_or_else(|| PathBuf::from("grpcurl"), PathBuf::from);
         let version = std::process::Command::new(&grpcurl).arg("-version").output();
@@ -62,7 +63,8 @@ impl Tool {
         }
     }
 
-    /// Makes at least one request. An example program works in a room named `new_room`.
+    /// Runs this tool, so that it makes at least one request to the gateway. If the tool is one of the example
+    /// programs, it uses the room `new_room`.
     pub async fn call(&self, connection: &Connection, token: &str, new_room: &str) -> Result<Outcome> {
         let url = format!("https://{}", connection.address);
         let (mut command, expected) = match self {
@@ -98,7 +100,8 @@ impl Tool {
 }
 
 impl Connection {
-    /// Pairs the CA file, the certificate file and the key file with these names. Omits the files that are absent.
+    /// Returns the paths of the CA file, the certificate file and the key file, labelled `ca`, `cert` and `key`. Omits
+    /// the last two if there is no client certificate.
     fn files(&self, [ca, cert, key]: [&'static str; 3]) -> Vec<(&'static str, PathBuf)> {
         let client = self.client_certificate.iter();
         let client = client.flat_map(|files| [(cert, files.cert.clone()), (key, files.key.clone())]);

@@ -7,7 +7,8 @@ use conclave_proto::v1::{
     CommitRequest, CommitWrite, NewMessage, PostMessageRequest, PutEntryRequest, Topic, WatchRoomRequest,
 };
 
-/// Commits two writes in a room that the released version created, and reads their events from storage.
+/// Commits two writes in a room that was created before the upgrade, and checks that a watcher can read their events
+/// from storage.
 pub async fn check_commit_works(client: &Client, room: &str) -> Result<()> {
     let put = PutEntryRequest { name: "state/result".into(), value: "42".into(), ..Default::default() };
     let message = NewMessage { body: "finished".into(), ..Default::default() };

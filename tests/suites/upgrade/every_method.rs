@@ -148,7 +148,7 @@ impl Caller<'_> {
         self.client.call(request).await.context(R::METHOD.name)
     }
 
-    /// Opens a stream and reads its first element.
+    /// Opens a stream and reads its first response.
     async fn stream<R: StreamRequest>(&mut self, request: R) -> Result<()> {
         self.called.insert(R::METHOD.name);
         let mut stream = EventStream::open(self.client, request).await.context(R::METHOD.name)?;

@@ -32,7 +32,8 @@ const HOSTS: usize = 3;
 /// Number of shards, enough for each host to lead some.
 const SHARDS: u16 = 8;
 const ROOMS: usize = 4;
-/// Minimum number of operations of each kind per upgrade step.
+/// Operations of each kind that the test requires per upgraded host. The test checks only the total, at the end of the
+/// run.
 const OPERATIONS_A_STEP: u64 = 20;
 const REPLICATED_WITHIN: Duration = Duration::from_secs(60);
 /// Time for which the cluster runs under load at each upgrade step, counted from when all replicas have caught up.

@@ -1,7 +1,7 @@
 //! Upgrades, rolls back and upgrades a cluster while 200 sessions and 200 Yjs editors write to it.
 //!
-//! Half of the clients use each of two gateways. A client may reconnect only when its gateway is replaced, no write may
-//! fail, and every write must be stored exactly once.
+//! There are two gateways, and each serves half of the clients. A client may reconnect only when its gateway is
+//! replaced, no write may fail, and every write must be stored exactly once.
 
 mod editors;
 mod figures;
@@ -32,7 +32,7 @@ use crate::{HOSTS, REPLICATED_WITHIN, SHARDS, level, released_binary};
 /// Number of sessions, and also the number of editors.
 const CLIENTS: usize = 200;
 const GATEWAYS: usize = 2;
-/// Number of rooms, enough to give clients to most shards.
+/// Number of rooms. It is large enough that most shards hold a room with clients.
 const ROOMS: usize = 25;
 /// Time between two writes of one client. All clients together make 800 writes per second.
 const WRITE_EVERY: Duration = Duration::from_millis(500);
@@ -78,7 +78,7 @@ fn room_id(number: usize) -> String {
 /// A cluster whose processes are replaced one by one, and its clients.
 struct Rollout<'a> {
     site: &'a mut Site,
-    /// Folder of the symbolic links through which the hosts are started.
+    /// Folder with one symbolic link per host, which points to the binary that the host runs.
     links: &'a Path,
     client: Client,
     sessions: Sessions,
@@ -89,7 +89,7 @@ struct Rollout<'a> {
 }
 
 impl<'a> Rollout<'a> {
-    /// Starts gateways of the released version and all clients, and waits until each client has written.
+    /// Starts all clients, and gateways that run the released version. Waits until each client has made a write.
     async fn start(site: &'a mut Site, links: &'a Path, released: &Path, kit: &Kit) -> Result<Rollout<'a>> {
         site.wait_until_replicated(REPLICATED_WITHIN).await?;
         let client = site.cluster().client_with_room("checker", "before").await?;
@@ -110,7 +110,8 @@ impl<'a> Rollout<'a> {
         Ok(rollout)
     }
 
-    /// Upgrades gateways after hosts and rolls them back before hosts, in the order that the manual asks for.
+    /// Upgrades part of the cluster, rolls it back, and then upgrades all of it. Follows the order in the manual: an
+    /// upgrade replaces hosts before gateways, and a rollback replaces gateways before hosts.
     async fn upgrade_roll_back_and_upgrade(&mut self, released: &Path, current: &Path) -> Result<()> {
         self.replace_hosts(&[0, 1], current).await.context("the first upgrade")?;
         self.replace_gateways(current).await.context("the first upgrade")?;
@@ -170,7 +171,8 @@ impl<'a> Rollout<'a> {
         self.wait_until_acknowledged(&wanted).await.map(drop)
     }
 
-    /// Waits until each client has its `wanted` number of acknowledgements, and returns the clients' figures.
+    /// Waits until each client has at least as many acknowledged writes as its element of `wanted`. Returns the
+    /// clients' statistics.
     async fn wait_until_acknowledged(&mut self, wanted: &[u64]) -> Result<Vec<ClientFigures>> {
         let deadline = Instant::now() + READY_WITHIN;
         loop {
@@ -200,7 +202,8 @@ impl<'a> Rollout<'a> {
     }
 }
 
-/// Checks that `conclave node drain` fails below the latest feature level, and gives the level as the reason.
+/// Checks that `conclave node drain` fails while the cluster is below the latest feature level, and that the error
+/// names the feature level as the reason.
 fn check_drain_is_refused(cluster: &Cluster) -> Result<()> {
     let (hosts, node) = (cluster.host_addresses().join(","), cluster.host_address(0));
     let arguments = ["node", "drain", node, "--no-wait", "--hosts", &hosts, "--cluster-token", CLUSTER_TOKEN];

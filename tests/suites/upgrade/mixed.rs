@@ -46,8 +46,9 @@ pub async fn serve(site: &mut Site, released: &Path, old: usize) -> Result<()> {
         refusals.extend(send_frames_unknown_to_release(&new_client, &room).await?);
         ensure!(!refusals.is_empty(), "no method is new");
         refusals.into_iter().try_for_each(|refusal| check(refusal, &old_hosts))?;
-        // Also send the new kinds of frames through an old gateway, which forwards them to the leader. A leader of the
-        // new version must refuse the frames. On this path, the error does not list the hosts that run the old version.
+        // Also send the new kinds of frames through an old gateway, which does not check them and forwards them to the
+        // leader. If the leader runs the new version, it must refuse the frames itself. Unlike a new gateway's error,
+        // the leader's error does not list the hosts that run the old version.
         if leader >= old {
             send_frames_unknown_to_release(&old_client, &room)
                 .await?
@@ -85,7 +86,8 @@ async fn unused_room_name_in_shard_led_by(cluster: &Cluster, host: usize, prefix
     anyhow::bail!("host {host} leads no shard")
 }
 
-/// The name of a method that the released version lacks, and the error that calling the method returned.
+/// The name of a new method that the previous release of Conclave lacks, and the error that a call of the method
+/// returned.
 type Refusal = (&'static str, Option<ClientError>);
 
 fn check((method, error): Refusal, old_hosts: &str) -> Result<()> {
@@ -143,8 +145,8 @@ async fn open_stream<R: StreamRequest>(client: &Client, request: R) -> Refusal {
     (R::METHOD.name, EventStream::open(client, request).await.err())
 }
 
-/// Tries to subscribe to a room's state in a session. Returns the error under the method name `WatchEntries`, because a
-/// host refuses both requests in the same way.
+/// Tries to subscribe to a room's key-value state in a session. Returns the error paired with the method name
+/// `WatchEntries`, because a host refuses this subscription with the same error as a `WatchEntries` call.
 async fn try_subscribing_to_state(client: &Client, room: &str) -> Result<Refusal> {
     let session = Session::open(client, room).await?;
     let subscribe = v1::Subscribe { resource: format!("{room}/state"), ..Default::default() };

@@ -1,8 +1,8 @@
 //! Reads the key, value and revision of a watched change, with the same code for both systems.
 //!
-//! The watchers share two cores with the servers, so time that they spend on decoding lowers the servers' rate. This
-//! reader borrows the three fields and skips all others. Decoding all fields would put Conclave at a disadvantage,
-//! because its events have more fields than etcd's.
+//! The watchers share two cores with the servers, so time that the watchers spend on decoding lowers the servers'
+//! throughput. This module therefore reads only those three fields, without copying them. Decoding all fields would put
+//! Conclave at a disadvantage, because its events have more fields than etcd's.
 
 use anyhow::{Result, ensure};
 use conclave_proto::wire::Fields;

@@ -17,13 +17,13 @@ pub trait Site {
     async fn connect(&self, key_space: &str, count: usize) -> Result<Connected<Self::Client>>;
 }
 
-/// Connected clients, and the processes whose resource usage a round reports.
+/// Connected clients, and the processes whose resource usage is reported for each measurement.
 pub struct Connected<C> {
     pub clients: Vec<C>,
     pub processes: Processes,
 }
 
-/// A client of one key space.
+/// A client of one of the compared key-value systems. All its requests use the same key space.
 pub trait Client: Send + Sync + 'static {
     type Watcher: Watcher;
 

@@ -67,7 +67,8 @@ impl Etcd {
         }
         let mut etcd = Etcd { members, client_urls, _folder: folder };
         let leader = etcd.wait_for_leader().await;
-        // If a member has exited, its log explains more than the missing leader does.
+        // Report an exited etcd member before the error in `leader`, because the member's log says more about the
+        // cause.
         ensure_running(&mut etcd.members)?;
         leader?;
         Ok(etcd)

@@ -27,7 +27,8 @@ const RATIO_TARGETS: RatioTargets = RatioTargets { required: 1.0, aim: 3.0 };
 const FAIRNESS_TARGET: Target = Target::AtLeast(0.25);
 const LONGEST_MS_TARGET: Target = Target::AtMost(2_000.0);
 
-/// Results of etcd, and of Conclave with and without `for_update`.
+/// Results of the increment benchmark for etcd and for Conclave. Conclave is measured both with and without
+/// `for_update` set on its reads.
 pub struct Results {
     etcd: Contention,
     ours: Vec<Contention>,
@@ -42,10 +43,11 @@ struct Contention {
     counter: u64,
 }
 
-/// The increments of one client.
+/// Statistics of one client's increments of the shared counter.
 #[derive(Default)]
 struct Increments {
-    /// Number of all completed increments, including a last one that the client completes after the round is over.
+    /// Number of all completed increments, including one that the client finishes after the measurement period has
+    /// ended.
     completed: u64,
     completed_in_round: u64,
     conflicts: u64,

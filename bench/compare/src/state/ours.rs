@@ -24,7 +24,7 @@ pub async fn start_cluster() -> Result<Bench> {
     Ok(bench)
 }
 
-/// A running cluster, and the form in which its clients send requests.
+/// A running Conclave cluster, and the way in which its clients send requests: as unary calls or as session frames.
 pub struct Ours<'a> {
     pub bench: &'a Bench,
     pub form: Form,
@@ -38,8 +38,8 @@ impl Site for Ours<'_> {
     }
 
     async fn connect(&self, key_space: &str, count: usize) -> Result<Connected<OurClient>> {
-        // Each request form (`Form`) uses its own room, so that its measurement does not see the entries that another
-        // form wrote.
+        // Use a separate room for each way of sending requests (`Form`), so that one measurement does not see the
+        // entries that another wrote.
         let room_id = match self.form {
             Form::Calls => format!("{key_space}-calls"),
             Form::CallsForUpdate => format!("{key_space}-for-update"),
@@ -167,7 +167,8 @@ impl OurWatcher {
 impl Watcher for OurWatcher {
     async fn next(&mut self) -> Result<WatchMessage> {
         Ok(match self.next_update().await? {
-            // `CHANGE.revisions` skips the snapshot events that follow a gap, so they do not count as changes.
+            // After a gap (missed changes), the server sends the current entries as snapshot events. `CHANGE.revisions`
+            // skips these events, so they do not count as changes.
             UpdateKind::Events(batch) => WatchMessage::Changes(CHANGE.revisions(batch.encoded_events())?),
             UpdateKind::Gap(gap) => WatchMessage::Gap { to_revision: gap.to_revision },
             UpdateKind::Live(_) => WatchMessage::Changes(Vec::new()),

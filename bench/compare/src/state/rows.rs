@@ -8,7 +8,8 @@ use conclave_bench::summary::shown;
 use super::Measurement;
 use super::work::{Form, RatioTargets, System, Work};
 
-/// Both systems acknowledge a write once a majority of their servers has synced it.
+/// Durability label of the result rows. Both Conclave and etcd acknowledge a write once a majority of their servers has
+/// synced it.
 const FSYNC: &str = "majority";
 const OUR_VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -22,8 +23,8 @@ impl Labels {
         row.of(system.name(), if system == System::Etcd { &self.etcd_version } else { OUR_VERSION }, FSYNC)
     }
 
-    /// Labels a result row that holds a ratio of Conclave to etcd. `targets.required` becomes the row's target. The
-    /// row's detail text then starts by saying whether the higher ratio `targets.aim` was reached.
+    /// Completes a result row that holds the ratio of Conclave's result to etcd's. The row's target is
+    /// `targets.required`. The row's detail text also says whether the ratio reached the more ambitious `targets.aim`.
     pub fn ratio_row(&self, row: Row, ours: System, targets: RatioTargets) -> Row {
         let verdict = if row.value >= targets.aim { "reached" } else { "not reached" };
         let detail = format!("aim {} {verdict}; {}", targets.aim, row.detail);
@@ -34,7 +35,8 @@ impl Labels {
     }
 }
 
-/// Builds the throughput and cost rows of every system and workload, from the round with the median rate.
+/// Builds the report rows with the throughput and the resource use of every system and workload. Each measurement is
+/// repeated several times, and the rows come from the repetition with the median throughput.
 pub fn costs(works: &[Work], measurements: &[Measurement], labels: &Labels) -> Vec<Row> {
     let mut rows = Vec::new();
     for work in works {
@@ -46,7 +48,8 @@ pub fn costs(works: &[Work], measurements: &[Measurement], labels: &Labels) -> V
     rows
 }
 
-/// Builds the rows with the ratios of Conclave's rates to etcd's, and with the checks of the watchers.
+/// Builds the rows with the ratios of Conclave's rates to etcd's. For the watch workload, also builds rows that count
+/// the watchers that did not get every change in order.
 pub fn ratios(works: &[Work], measurements: &[Measurement], labels: &Labels) -> Vec<Row> {
     let mut rows = Vec::new();
     for work in works {

@@ -23,14 +23,14 @@ const SMALL_ENTRIES: usize = 100;
 const LARGE_ENTRIES: usize = 100_000;
 /// Number of entries that share a key prefix. Each list request returns the entries of one prefix.
 const ENTRIES_PER_PREFIX: usize = 100;
-/// Step between the entry indexes of consecutive requests. The step is a prime, so stepping modulo the room's number of
-/// entries reaches every entry.
+/// Amount by which each request advances the entry index, modulo the room's number of entries. The amount is a prime,
+/// so the requests eventually reach every entry.
 const STRIDE: usize = 61_813;
 const FILL_PUTS_IN_FLIGHT: usize = 256;
 /// Number of consecutive requests that go to one room before the benchmark switches to the other room.
 const SLICE_REQUESTS: usize = 10;
-/// Number of periods into which the measurement is divided. Each period yields its own latency ratio between the two
-/// rooms, which shows how stable the result is.
+/// Number of periods into which the measurement is divided. Each period yields its own ratio of the latencies in the
+/// large and the small room. The spread of these ratios shows how stable the result is.
 const PERIODS: u32 = 5;
 const P99_RATIO_TARGET: Target = Target::AtMost(1.2);
 
@@ -64,7 +64,8 @@ impl Operation {
 pub async fn run() -> Result<Vec<Row>> {
     println!("filling rooms with {SMALL_ENTRIES} and {LARGE_ENTRIES} entries");
     let bench = ours::start_cluster().await?;
-    // Session frames have less fixed cost than unary calls, so a cost that grows with the room is easier to see.
+    // Send the requests through a session. A session frame has less overhead than a unary call, so any cost that grows
+    // with the number of entries is easier to see.
     let site = Ours { bench: &bench, form: Form::Frames };
     let mut rooms = [Room::filled(&site, SMALL_ENTRIES).await?, Room::filled(&site, LARGE_ENTRIES).await?];
     let processes = bench.processes(None)?;
@@ -81,7 +82,7 @@ pub async fn run() -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// Times one operation in the small and in the large room, and builds its rows.
+/// Times one operation in the small and in the large room, and returns the rows for the report.
 async fn measure(rooms: &mut [Room; 2], operation: Operation, others: UnrelatedCpuMeter) -> Result<Vec<Row>> {
     let title = operation.title();
     println!("{title} for {} s", operation.length().as_secs());
@@ -111,7 +112,7 @@ async fn measure(rooms: &mut [Room; 2], operation: Operation, others: UnrelatedC
     ])
 }
 
-/// Alternates between the rooms for one period, and returns the latencies of each room.
+/// Sends requests to the two rooms in turn, for one measuring period. Returns the latencies of each room.
 async fn measure_period(rooms: &mut [Room; 2], operation: Operation) -> Result<[Tally; 2]> {
     let from = Instant::now();
     let span = Span { from, until: from + operation.length() / PERIODS };
@@ -136,7 +137,7 @@ fn p99_ms(tally: &Tally) -> f64 {
 struct Room {
     client: OurClient,
     entries: usize,
-    /// Number of the entry that the last request used.
+    /// Index of the key-value entry that the last request read or wrote.
     position: usize,
 }
 
@@ -148,7 +149,7 @@ impl Room {
         Ok(room)
     }
 
-    /// Makes `puts` puts, and starts again at the first key after the last.
+    /// Writes the keys in order, `puts` times in total. After the last key, continues with the first.
     async fn put_in_key_order(&self, puts: usize) -> Result<()> {
         let put = |number| async move { self.client.put(&key_of(number % self.entries), next_value()).await.map(drop) };
         stream::iter(0..puts).map(put).buffer_unordered(FILL_PUTS_IN_FLIGHT).try_collect().await

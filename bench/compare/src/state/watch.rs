@@ -19,7 +19,7 @@ pub const PUTS_IN_FLIGHT: usize = 256;
 /// Time limit for the watchers to receive the remaining changes after the writer has stopped.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(60);
 
-/// Result of comparing the changes that the watchers received with the writer's puts.
+/// Result of checking that each watcher received one change for each of the writer's puts.
 #[derive(Debug, Clone, Copy)]
 pub struct Check {
     /// Number of watchers that did not receive each change exactly once and in order, for any reason.
@@ -30,7 +30,8 @@ pub struct Check {
     pub catch_up: Duration,
 }
 
-/// Measures one round. The rate counts deliveries to all watchers; the latency is that of the writer's puts.
+/// Runs one round of the benchmark. The reported rate is the number of changes per second that all watchers together
+/// receive. The reported latency is that of the writer's puts.
 pub async fn round(site: &impl Site) -> Result<(Round, Check)> {
     let Connected { clients, processes } = site.connect("watch", WATCHERS + 1).await?;
     let (writer, watching_clients) = clients.split_first().context("no client is connected")?;
@@ -47,7 +48,8 @@ pub async fn round(site: &impl Site) -> Result<(Round, Check)> {
     let mut written: Vec<u64> = puts.iter().map(|put| put.revision).collect();
     written.sort_unstable();
 
-    // One more put tells the watchers to stop: it is the first change after `last_revision`.
+    // Tell the watchers to stop: set `last_revision`, then write once more. A watcher stops at the first change after
+    // `last_revision`.
     last_revision.get_or_init(|| written.last().copied().unwrap_or(0));
     written.push(writer.put("end", next_value()).await?);
     let stopped = Instant::now();
@@ -68,7 +70,7 @@ struct Put {
     acknowledged: Instant,
 }
 
-/// Writes one key, one put at a time, until the round is over.
+/// Writes one key, one put at a time, until the measurement period is over.
 async fn put_repeatedly(writer: &impl Client, key: String, tally: &Tally) -> Result<Vec<Put>> {
     let mut puts = Vec::new();
     while Instant::now() < tally.span.until {
@@ -86,7 +88,8 @@ struct Received {
     gaps: usize,
 }
 
-/// Counts delivered changes until the watcher is past `last_revision`, which is set once the writer has stopped.
+/// Counts the changes that the watcher receives, until it has seen a revision above `last_revision`. `last_revision` is
+/// set only once the writer has stopped.
 async fn receive(mut watcher: impl Watcher, tally: Tally, last_revision: Arc<OnceLock<u64>>) -> Result<Received> {
     let mut received = Received::default();
     let mut cursor = 0;

@@ -15,7 +15,8 @@ use super::watch::{PUTS_IN_FLIGHT, WATCHERS};
 /// Names by which the command line selects workloads.
 pub const GROUPS: [&str; 6] = ["put", "cas", "get", "watch", "increment", "size"];
 pub const VALUE_BYTES: usize = 256;
-/// Unmeasured load before each round. It is shorter than in the other comparisons, because there are 75 rounds.
+/// Duration of the unmeasured load before each round. It is shorter than in the other benchmarks, because this
+/// comparison runs 75 rounds.
 const WARM_UP: Duration = Duration::from_millis(500);
 const ROUND: Duration = Duration::from_secs(3);
 
@@ -61,7 +62,7 @@ pub enum Work {
     Watch,
 }
 
-/// The workloads that run on each system in each round, in order.
+/// The workloads that each benchmark round runs on each of the compared systems, in order.
 pub const WORKS: [Work; 5] = [
     Work::Put { clients: 1 },
     Work::Put { clients: 256 },
@@ -74,7 +75,7 @@ pub const WORKS: [Work; 5] = [
 #[derive(Debug, Clone, Copy)]
 pub struct RatioTargets {
     pub required: f64,
-    /// A higher ratio, which is desired but not required.
+    /// A ratio above `required`, which is desired but need not be reached.
     pub aim: f64,
 }
 
@@ -121,7 +122,8 @@ impl Work {
     }
 }
 
-/// Returns an empty tally for one round of measurement, which begins when the warm-up ends.
+/// Returns an empty tally that counts the operations of one measurement period. The period begins when the warm-up
+/// ends.
 pub fn tally_after_warm_up() -> Result<Tally> {
     let from = Instant::now() + WARM_UP;
     let until = from + measurement_duration_from_env()?.unwrap_or(ROUND);

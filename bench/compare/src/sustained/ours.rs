@@ -1,4 +1,5 @@
-//! Runs the sustained comparison on Conclave: one room per queue, with unary calls as in `cargo xtask bench sustained`.
+//! Conclave's side of the comparison under sustained load. Uses one room per queue, and unary calls as in `cargo xtask
+//! bench sustained`.
 
 use anyhow::Result;
 use conclave_bench::bench::Bench;

@@ -47,7 +47,8 @@ fn disturbance(turns: &Sizes, place: usize) -> f64 {
     each(turns, place).map(|sent| sent.others * 100.0).fold(0.0, f64::max)
 }
 
-/// Builds the result row of one system for one batch size, from the round with the median rate.
+/// Builds the result row of one system for one batch size. The measurement is repeated several times, and the row shows
+/// the repetition with the median rate.
 fn figures(place: usize, batch: Batch, turns: &Sizes) -> Row {
     let mut rounds: Vec<_> = each(turns, place).map(|sent| &sent.phase).collect();
     rounds.sort_by(|a, b| a.rate().total_cmp(&b.rate()));
@@ -67,7 +68,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns made-up results of one round, in which `system` completed `calls` calls for every batch size.
+    /// Returns made-up benchmark results, in which `system` ran once and completed `calls` calls for every batch size.
     fn turns(system: System, calls: u32) -> Sizes {
         let mut counted = Calls::default();
         (0..calls).for_each(|_| counted.acknowledge(Duration::from_millis(1)));

@@ -33,8 +33,8 @@ pub enum Pace {
     /// The writer sends [`PER_SECOND`] updates per second. Latency is the time from an update's scheduled send time to
     /// its arrival at each reader.
     Steady,
-    /// The writer keeps [`WINDOW`] updates in flight. An update is in flight from when it is sent until the first
-    /// reader has received it, and that time is the update's latency.
+    /// The writer keeps [`WINDOW`] updates in flight. An update is in flight until the first reader has received it.
+    /// Latency is the time from sending the update to that moment.
     Saturated,
 }
 
@@ -85,7 +85,7 @@ fn due(begun: Instant, update: u64) -> Instant {
 struct Reading {
     client: Client,
     tally: Tally,
-    /// Scheduled time of the first update, if the pace is steady.
+    /// Scheduled time of the first update, if the updates are sent at a fixed rate.
     steady: Option<Instant>,
     seen: Option<watch::Sender<u64>>,
     over: CancellationToken,

@@ -1,4 +1,5 @@
-//! A WebSocket client that speaks y-protocols and keeps no document. It is used for every server.
+//! A WebSocket client that speaks y-protocols but does not build a Yjs document. The benchmark uses this client for
+//! every server that it compares.
 
 use std::time::Duration;
 
@@ -120,12 +121,12 @@ impl Client {
         Ok(client)
     }
 
-    /// Returns the amount of document content received so far.
+    /// Returns the amount of document content received so far, as a Yjs clock and a number of deleted characters.
     pub fn held(&self) -> Held {
         self.held
     }
 
-    /// Waits for the next update from the server.
+    /// Waits for the next update from the server. Returns the amount of document content received so far.
     pub async fn next(&mut self) -> Result<Held> {
         loop {
             if let ServerMessage::Update(held) | ServerMessage::Answer(held) = self.hear().await? {
@@ -184,7 +185,7 @@ fn read(dialect: &Dialect, message: &Bytes, mut held: Held) -> Result<ServerMess
     }
 }
 
-/// The writing half of a client.
+/// The half of a client's WebSocket connection that sends updates.
 pub struct Writer {
     sink: SplitSink<Socket, Message>,
     dialect: Dialect,

@@ -1,4 +1,5 @@
-//! Runs the Yjs workloads on Conclave's WebSocket endpoint, plus the workloads measured only for Conclave.
+//! Runs the Yjs workloads of the comparison against Conclave's WebSocket endpoint. Also runs the workloads that no
+//! other system takes part in.
 
 use std::time::Duration;
 

@@ -25,12 +25,12 @@ const LONGEST_REPLAY: Duration = Duration::from_secs(180);
 /// Number of updates written between checks of the reader's progress.
 const BATCH: usize = 128;
 
-/// The updates of the editing trace, generated before the measurement.
+/// The Yjs updates that replay a recording of a paper being typed. They are generated before the measurement starts.
 #[derive(Clone)]
 pub struct Paper {
     pub updates: Arc<Vec<Bytes>>,
-    /// Running total of inserted plus deleted characters (`Held::units`), with one element for each update of the
-    /// editing trace.
+    /// For each update of the editing trace, the total number of characters inserted or deleted up to and including
+    /// that update (`Held::units`).
     ends: Arc<Vec<u64>>,
     end: Held,
 }
@@ -57,8 +57,8 @@ impl Paper {
     }
 }
 
-/// Replays the editing trace, and measures the time until one reader has received the last update. Also returns the
-/// reader's client, which is still connected.
+/// Replays a recorded editing session through one writer, and measures the time until one reader has received the last
+/// update. Also returns the reader's client, which is still connected.
 pub async fn replay(site: &impl Site, document: &str, paper: &Paper) -> Result<(Round, Client)> {
     let address = site.address(document);
     let reader = Client::open(&address).await?;
@@ -114,7 +114,8 @@ async fn send_trace_updates(mut writer: Writer, paper: Paper, mut sight: watch::
     Ok(())
 }
 
-/// Measures the time from connecting to having the whole document, with clients that reconnect in a loop.
+/// Measures the time from connecting until a client has the whole document. Each of the `clients` repeats this in a
+/// loop, with a new connection each time.
 pub async fn open(site: &impl Site, document: &str, paper: &Paper, clients: usize) -> Result<Round> {
     let processes = site.processes().await?;
     let mut tally = Tally::new(Span::starting_after_warm_up()?, Progress::default());

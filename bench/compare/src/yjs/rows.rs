@@ -11,8 +11,8 @@ use super::sites::Kit;
 use super::work::{Figure, MEMORY, MEMORY_GOAL, System, Work, memory_workload_label};
 use crate::comparison::Turns;
 
-/// Returns all result rows. The ratios of Conclave to the other servers come first, followed by Conclave's results that
-/// have fixed targets. The measurements of each system come last.
+/// Returns all result rows, in this order: the ratios of Conclave's results to the other servers' results, Conclave's
+/// results that have fixed targets, and each system's measurements.
 pub fn rows(ours: &Turns<System, Turn>, peers: &[Turns<System, Turn>], kit: &Kit) -> Vec<Row> {
     let works: Vec<Work> = ours.turns[0].rounds.iter().map(|(work, _)| *work).collect();
     let mut rows = Vec::new();
@@ -48,7 +48,8 @@ fn others(turns: &Turns<System, Turn>, work: Work) -> f64 {
     rounds(turns, work).map(|round| round.used.others * 100.0).fold(0.0, f64::max)
 }
 
-/// Builds the row with the ratio of Conclave to another server, and its target if there is one.
+/// Builds the result row that divides Conclave's figure by another server's figure. Adds the target for that ratio, if
+/// there is one.
 fn ratio(work: Work, figure: Figure, ours: &Turns<System, Turn>, peer: &Turns<System, Turn>, kit: &Kit) -> Row {
     let values = |turns| rounds(turns, work).map(move |round| figure.of(round)).collect::<Vec<_>>();
     let (our, their) = (values(ours), values(peer));
@@ -85,8 +86,8 @@ fn memory(measured: Vec<&Memory>) -> Option<Row> {
     Some(Row::new(MEMORY, &memory_workload_label(), value, "MiB").detail(each.join(" | ")).target(MEMORY_GOAL))
 }
 
-/// Builds the result rows of one system for one workload: throughput and cost per operation. The values come from the
-/// median round.
+/// Builds the result rows of one system for one workload: throughput and cost per operation. The workload is measured
+/// several times, and the values come from the measurement with the median result.
 fn figures(work: Work, turns: &Turns<System, Turn>, kit: &Kit) -> Vec<Row> {
     let figure = work.figures()[0];
     let mut all: Vec<&Round> = rounds(turns, work).collect();

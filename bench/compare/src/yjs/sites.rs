@@ -13,7 +13,8 @@ use super::client::Address;
 use crate::cluster::Processes;
 use crate::servers::{ensure_running, listens, start};
 
-/// Environment variable with the folder of the other servers' npm packages, which `cargo xtask bench yjs` installs.
+/// Environment variable that names the folder with the npm packages of the Yjs servers that Conclave is compared with.
+/// `cargo xtask bench yjs` installs the packages.
 const PACKAGES: &str = "CONCLAVE_YJS_SERVERS";
 const HOCUSPOCUS: &str = include_str!("../../yjs/hocuspocus.mjs");
 const Y_WEBSOCKET: &str = "node_modules/@y/websocket-server/src/server.js";
@@ -26,7 +27,8 @@ pub trait Site {
     async fn processes(&self) -> Result<Processes>;
 }
 
-/// The npm packages of the other servers, including a pinned Node version.
+/// The installed npm packages of the Yjs servers that Conclave is compared with. One package is a pinned version of
+/// Node.js.
 #[derive(Debug, Clone)]
 pub struct Kit {
     pub folder: PathBuf,
@@ -65,7 +67,7 @@ pub struct Peer {
     server: Process,
     address: String,
     speaks_hocuspocus: bool,
-    /// Declared last, so that it is deleted after the server has stopped.
+    /// The server's folder. Declared last, so that Rust drops and deletes the folder only after the server has stopped.
     _folder: TempDir,
 }
 

@@ -21,8 +21,8 @@ const HAS_RIGHT: u64 = 0x40;
 const HAS_KEY: u64 = 0x20;
 const KIND: u64 = 0x1f;
 
-/// Numbers of inserted and deleted characters that a reader has received. Only one client writes to the document, so
-/// one Yjs clock counts all insertions.
+/// Numbers of inserted and deleted characters that a reader has received. Only one Yjs client writes to the document,
+/// so that client's clock equals the number of inserted characters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     /// The Yjs clock that the typing client has reached in the updates received so far.
@@ -32,7 +32,7 @@ pub struct Held {
 }
 
 impl Held {
-    /// Adds the content of the next update to the counts.
+    /// Adds the characters that `update` inserts and deletes to the counts.
     pub fn add(&mut self, update: &[u8]) -> Result<()> {
         let mut reader = Reader(update);
         for _ in 0..reader.number()? {
@@ -53,8 +53,8 @@ impl Held {
         Ok(())
     }
 
-    /// Returns the number of inserted characters plus the number of deleted characters. The sum measures progress,
-    /// because every update increases it.
+    /// Returns the number of inserted characters plus the number of deleted characters. Every update increases this
+    /// sum, so it shows how many edits a client has received.
     pub fn units(self) -> u64 {
         self.clock + self.deleted
     }

@@ -31,7 +31,7 @@ pub enum Work {
         clients: usize,
     },
     Providers,
-    /// Replays the editing trace over gRPC. This workload and `Cold` run only on Conclave.
+    /// Replays a recorded editing session over gRPC. This workload and `Cold` run only on Conclave.
     Grpc,
     Cold,
 }
@@ -78,7 +78,7 @@ impl System {
         }
     }
 
-    /// Describes the fsync that the server performs before it broadcasts an update.
+    /// Returns a label for the result table that says what the server syncs to disk before it broadcasts an update.
     pub fn fsync(self) -> &'static str {
         match self {
             System::Ours | System::Before => "majority",
@@ -180,7 +180,8 @@ impl Work {
         }
     }
 
-    /// Returns the target, if any, for Conclave's result divided by the result of the other server `peer`.
+    /// Returns the target, if any, for the ratio of Conclave's result to the result of `peer`, the server that Conclave
+    /// is compared with.
     pub fn gate(self, figure: Figure, peer: System) -> Option<Target> {
         match (self, figure, peer) {
             (_, Figure::Rate, System::Before) => Some(before::RATE),
@@ -195,8 +196,8 @@ impl Work {
         }
     }
 
-    /// Returns the fixed target for Conclave's own result, if the workload has one. Unlike the target from `gate`, it
-    /// is not a ratio to another server.
+    /// Returns the absolute target for Conclave's result, if the workload has one. In contrast, `gate` returns a target
+    /// for the ratio between Conclave and another server.
     pub fn goal(self) -> Option<Target> {
         match self {
             Work::Grpc => Some(Target::AtLeast(60_000.0)),

@@ -83,14 +83,15 @@ fn find_key_caller_may_end(ctx: &Context<'_>, name: &str) -> Result<(ProjectId, 
     Ok((project, key))
 }
 
-/// Returns a project's built-in keys and API keys by their ids.
+/// Returns a project's API keys and the signing keys that were created with the cluster (built-in keys), indexed by key
+/// id.
 fn keys_of(table: &ClusterTable, project: &ProjectId) -> BTreeMap<String, ApiKeyRecord> {
     let keys = table.built_in_keys(project).chain(table.access.of(project).keys.values().cloned());
     keys.map(|key| (key.kid.clone(), key)).collect()
 }
 
-/// Creates a key with the display name, format and operator flag of `settings`. Returns the key's record, and the key
-/// as the text that clients present.
+/// Creates an API key with the display name, format and operator flag of `settings`. Returns the record to store, and
+/// the secret text that clients send to authenticate.
 fn new_key(
     ctx: &Context<'_>,
     project: &ProjectId,

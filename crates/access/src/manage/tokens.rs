@@ -41,8 +41,8 @@ pub(super) fn create(ctx: &Context<'_>, request: v1::CreateTokenRequest) -> Resu
         Credential::ApiKey { kid, .. } if ctx.caller.claims.project == project => {
             derived_key(&ctx.root(), kid, &project)
         }
-        // The caller has an operator's API key from another project. The token would have to be signed with a different
-        // key, so revoking the caller's key would not revoke the token.
+        // Refuse an operator's API key from another project. That key cannot sign tokens for this project, and a token
+        // signed with a different key would stay valid after the caller's key is revoked.
         Credential::ApiKey { .. } => return Err(ApiError::scope_missing("an API key of this project")),
         _ => signing_key_for_operator(ctx.table, ctx.cluster_token, &project)?,
     };

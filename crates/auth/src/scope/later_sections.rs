@@ -1,7 +1,8 @@
-//! Converts the sections of a token's `api` grant that version 0.1.0 ignored: files, calls, secrets, keys and mesh.
+//! Converts between `Rights` and the newer sections of a token's `api` claim: files, calls, secrets, keys and mesh.
+//! Version 0.1.0 ignored these sections.
 //!
-//! Version 0.1.0 accepted tokens with any content in these sections, and those tokens must stay valid. A section that
-//! cannot be read therefore grants nothing, and does not make the token invalid.
+//! Version 0.1.0 accepted tokens with any content in these sections, and those tokens must stay valid. A malformed
+//! section therefore does not make the token invalid; it only grants nothing.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -22,11 +23,11 @@ pub(super) struct SectionsAfterFirstRelease {
     keys: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none", default)]
     mesh: Option<Value>,
-    /// The name of the `files` section in MeshAgent's tokens. A path in this section matches as a prefix even without a
-    /// trailing `*`.
+    /// The `files` section under the name that another product, MeshAgent, uses in its tokens. A path in this section
+    /// matches as a prefix even without a trailing `*`.
     #[serde(skip_serializing, default)]
     storage: Option<Value>,
-    /// The `calls` section under the name that another product, MeshAgent, uses in its tokens.
+    /// Another name for the `calls` section. The tokens of MeshAgent, a different product, use this name.
     #[serde(skip_serializing, default)]
     agents: Option<Value>,
 }
@@ -34,7 +35,7 @@ pub(super) struct SectionsAfterFirstRelease {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CallsSection {
-    /// Names of toolkits; absent for all.
+    /// Names of the toolkits whose tools the participant may call. If the field is absent, all toolkits are allowed.
     #[serde(default)]
     call: Option<Vec<String>>,
     #[serde(default = "granted")]
@@ -52,7 +53,8 @@ struct AgentsSection {
 }
 
 impl SectionsAfterFirstRelease {
-    /// Returns rights in which only the permissions of these sections are set.
+    /// Converts these sections of a token's grant to `Rights`. Permissions that belong to other sections are left
+    /// unset.
     pub(super) fn rights(&self) -> Rights {
         let files = match &self.files {
             Some(_) => paths(&self.files),
@@ -72,8 +74,9 @@ impl SectionsAfterFirstRelease {
             },
             serve: section.serve,
         });
-        // In other sections, a missing list of paths grants all paths, but in `secrets` it grants none. MeshAgent's
-        // standard tokens contain `"secrets": {}` with another meaning, and must not give access to a room's secrets.
+        // In a token's other permission sections, a missing list of paths grants all paths. In `secrets` it grants
+        // none. The standard tokens of the product MeshAgent contain `"secrets": {}` with another meaning, and must not
+        // give access to a room's secrets.
         let secrets = match paths(&self.secrets) {
             PathRights::All => PathRights::None,
             listed if listed == rights_with_wildcard_path() => PathRights::All,
@@ -113,8 +116,8 @@ impl SectionsAfterFirstRelease {
     }
 }
 
-/// Deserializes a section, or returns `None` if the section is not a valid JSON object. The check for an object is
-/// needed because serde also accepts an array for a struct.
+/// Deserializes one section of a token's permissions. Returns `None` if the section is invalid or is not a JSON object.
+/// The check for an object is needed because serde also accepts an array for a struct.
 fn read<T: DeserializeOwned>(section: &Option<Value>) -> Option<T> {
     T::deserialize(section.as_ref().filter(|section| section.is_object())?).ok()
 }

@@ -42,7 +42,7 @@ pub enum ConfigError {
     #[error("{field} is not set: {remedy}")]
     Missing { field: String, remedy: String },
 
-    /// A certificate, key or CA file that cannot be used.
+    /// Error for a certificate, key or CA file that cannot be used.
     #[error("{field} (--{flag}): {reason}")]
     Tls { field: String, flag: &'static str, reason: String },
 

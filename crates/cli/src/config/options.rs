@@ -18,12 +18,12 @@ pub use host::*;
 pub use moves::*;
 pub use tls::*;
 
-/// A table of the configuration file.
+/// A section of the configuration file, such as `[host]`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Section {
     /// Options that are equal on every node of a cluster.
     Cluster,
-    /// Options of a single host.
+    /// Options that apply to one host, and may differ between hosts.
     Host,
     /// Options of a single gateway.
     Gateway,
@@ -50,7 +50,8 @@ impl Section {
     }
 }
 
-/// TOML type of a value. In variables and flags every value is text, and lists are comma-separated.
+/// TOML type of an option's value. In environment variables and flags, every value is text and lists are
+/// comma-separated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     Text,

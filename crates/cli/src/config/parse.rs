@@ -32,11 +32,12 @@ const COMPACT_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 100..=10_000_000;
 /// Allowed number of entries to keep after a Raft log compaction. If fewer were kept, a follower that lags by just one
 /// heartbeat could no longer catch up from the log and would need a snapshot.
 const KEEP_RANGE_ENTRIES: std::ops::RangeInclusive<u64> = 10..=10_000_000;
-/// Allowed time for which a silent MCP agent keeps its claims on tasks. Below this range, one leader election could end
-/// the claims of working agents. Above this range, a crashed agent would block its tasks for more than a day.
+/// Allowed values for the time that an MCP agent may stay silent before it loses the tasks that it has claimed. With
+/// less, agents that still work could lose their tasks during a single leader election. With more, a crashed agent
+/// would block its tasks for more than a day.
 const MESH_CLAIM_TTL_RANGE_MS: std::ops::RangeInclusive<u64> = 2_000..=24 * 60 * 60 * 1_000;
-/// Allowed delay before replicas or leaders move. Below this range, one late answer would make a host count as lost.
-/// A delay above this range, a year, is better written as `off`.
+/// Allowed range for the delay before the cluster moves replicas or leaders. With a shorter delay, one late answer
+/// would make a host count as lost. The upper end is one year; use `off` instead of a longer delay.
 const MOVE_DELAY_RANGE_MS: std::ops::RangeInclusive<u64> = 1_000..=365 * 24 * 60 * 60 * 1_000;
 /// Allowed rate for sending snapshots, in MiB per second. The upper end is beyond what a host's disk delivers.
 const COPY_RATE_RANGE_MIB: std::ops::RangeInclusive<u64> = 1..=4_096;
@@ -108,7 +109,7 @@ pub fn mesh_claim_ttl(text: &str) -> Result<Duration, Rule> {
     duration(text, MESH_CLAIM_TTL_RANGE_MS)
 }
 
-/// Parses the delay before replicas or leaders move. Returns `None` for `off`.
+/// Parses the time that the cluster waits before it moves replicas or leaders automatically. Returns `None` for `off`.
 pub fn move_delay(text: &str) -> Result<Option<Duration>, Rule> {
     match text {
         "off" => Ok(None),

@@ -61,7 +61,7 @@ impl NodeTlsConfig {
         NodeTlsConfig::from_options(cert?, key?, ca?, mode)
     }
 
-    /// Loads the files of a host that advertises the address `advertised`.
+    /// Loads the TLS certificate and key files of a host that advertises the address `advertised`.
     pub fn load_for_host(&self, advertised: &str) -> Result<NodeTls, ConfigError> {
         NodeTls::for_host(&self.files, self.mode, advertised).map_err(|error| unusable(error, NODE_FILES))
     }
@@ -90,7 +90,8 @@ impl GatewayTlsConfig {
     }
 }
 
-/// Returns the network through which a gateway or an operator dials hosts.
+/// Returns the way in which a gateway or an operator connects to hosts: as the TLS settings in `config` say, or by
+/// plain TCP if there are none.
 pub fn network_to_hosts(config: Option<&NodeTlsConfig>) -> Result<Network, ConfigError> {
     let Some(config) = config else { return Ok(Network::System) };
     let tls = NodeTls::for_caller(&config.files, config.mode).map_err(|error| unusable(error, NODE_FILES))?;

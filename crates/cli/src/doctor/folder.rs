@@ -21,11 +21,13 @@ pub struct FolderCheck {
     pub finding: Finding,
     /// True if a host has used the folder before.
     pub is_used: bool,
-    /// Origin with which the host would start; `None` if the host would not start.
+    /// The way in which the host would enter its cluster: as an initial host, or by joining. `None` if the host would
+    /// not start.
     pub origin: Option<Origin>,
 }
 
-/// Checks the data folder. If the folder is new, `cluster` is the cluster table fetched from the other hosts, if any.
+/// Checks the data folder. For a new folder, `cluster` is the cluster table that was fetched from the other hosts, or
+/// `None` if there is no such table.
 pub fn look(config: &HostConfig, cluster: Option<&ClusterTable>) -> FolderCheck {
     let used = origin::open_data_folder_if_used(config);
     let is_used = !matches!(used, Ok(None));

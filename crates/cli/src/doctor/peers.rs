@@ -1,8 +1,8 @@
 //! Checks the hosts named in the configuration: reachability, cluster membership, protocol version and clock offset.
 //!
 //! The check sends each host the normal host-to-host handshake, and reads all four facts from the response. Unlike a
-//! real host, the check does not send its own clock's time in the handshake. Each host uses the median of the times
-//! that it recently received as a reference, and a time from `conclave doctor` could shift that median.
+//! real host, the check does not send its own clock's time in the handshake. Each host compares its own clock with the
+//! median of the times that it recently received. A time from `conclave doctor` could shift that median.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -24,9 +24,9 @@ use super::finding::Finding;
 /// Timeout for a probe of an address that may be down or belong to another program.
 pub const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 
-/// Clock offset that is reported as a problem. A new shard leader starts its log timestamps within this distance of the
-/// median of all hosts' clocks. A host whose clock is further off cannot use its own time for these timestamps, and so
-/// makes a poor leader.
+/// Clock offset that is reported as a problem. A new shard leader takes its log timestamps from its own clock only if
+/// that clock is within this distance of the median clock. A host whose clock is further off must correct its
+/// timestamps, and so makes a poor leader.
 const FAR_MS: i64 = 1_000;
 /// Clock offset that triggers a warning. Clocks that are synchronised never drift this far apart.
 const UNSTEADY_MS: i64 = 200;
@@ -52,7 +52,7 @@ pub enum ProbeError {
     Refused(String),
 }
 
-/// Tells whether this node can start only if at least one host is reachable.
+/// Number of reachable hosts that this node needs in order to start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Need {
     NoHosts,
@@ -174,8 +174,8 @@ pub fn check_clocks(peers: &[Peer]) -> Option<Finding> {
     Some(Finding::ok("clock", format!("within {UNSTEADY_MS} ms of the hosts' that answered")))
 }
 
-/// Returns the median clock offset of the hosts and the local clock, whose offset is 0. For an even number of clocks,
-/// returns whichever middle value is closer to 0. Returns `None` if no host reported its clock.
+/// Returns the median of the clock offsets of the hosts. The local clock is included, with the offset 0. For an even
+/// number of clocks, returns whichever middle value is closer to 0. Returns `None` if no host reported its clock.
 fn median(ahead_ms: impl Iterator<Item = i64>) -> Option<i64> {
     let mut readings: Vec<i64> = ahead_ms.chain([0]).collect();
     readings.sort_unstable();

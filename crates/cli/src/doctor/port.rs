@@ -36,15 +36,16 @@ pub async fn read(listen: &Address, is_ours: impl Future<Output = bool>) -> Port
     if is_ours.await { Port::Ours } else { Port::Foreign }
 }
 
-/// True if a Conclave host answers at the address, even a host of another cluster. Asks in plain text, because a
-/// host's certificate need not name its listen address. A host that requires TLS is recognized by its refusal.
+/// True if a Conclave host answers at the address, even a host of another cluster. Connects without TLS, because a
+/// host's certificate need not be valid for its listen address. A host that requires TLS refuses the call, and that
+/// refusal counts as an answer.
 pub async fn is_host(listen: &Address, token: &ClusterToken) -> bool {
     let answer = greet(&Network::System, &reachable(listen), token).await;
     matches!(answer, Ok(_) | Err(ProbeError::Token | ProbeError::Refused(_) | ProbeError::Tls(_)))
 }
 
-/// True if a gateway answers at the address. Sends a request with an invalid token, and checks that the error carries a
-/// Conclave error reason, or is Conclave's refusal of plain text.
+/// True if a gateway answers at the address. Sends a request with an invalid token and inspects the error. Only a
+/// gateway answers with a Conclave error reason, or with Conclave's message that TLS is required.
 pub async fn is_gateway(listen: &Address) -> bool {
     let asked = async {
         let client = Client::connect(&reachable(listen), "doctor").await?;

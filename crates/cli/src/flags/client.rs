@@ -44,8 +44,8 @@ impl ClientFlags {
         Ok(Client::connect_over(&self.network()?, &self.address, token).await?.with_request_ids())
     }
 
-    /// Returns the network for the address. The scheme decides whether TLS is used. An address without a scheme uses
-    /// TLS if any TLS file is given.
+    /// Returns the means of connecting to the configured address: plain text or TLS. The address's scheme decides
+    /// which. An address without a scheme uses TLS if any TLS file is given.
     pub fn network(&self) -> Result<Network> {
         let uses_tls = match self.address.split_once("://") {
             Some((scheme, _)) => scheme.eq_ignore_ascii_case("https"),
@@ -89,7 +89,7 @@ pub enum RoomsCommand {
     Get { room: RoomName },
     /// List the project's rooms
     List {
-        /// Rooms per page, 1 to 1000; all pages are read
+        /// Number of rooms to fetch per request, 1 to 1000; the command still lists all rooms
         #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=1_000))]
         page_size: u32,
     },
@@ -107,7 +107,7 @@ pub enum RoomsCommand {
     /// Delete a room and all its contents
     Delete {
         room: RoomName,
-        /// Delete only if the room's current etag matches
+        /// Delete only if the room's current etag equals this value
         #[arg(long)]
         etag: Option<String>,
     },
@@ -166,7 +166,7 @@ pub struct Payload {
     /// A text
     #[arg(long)]
     pub text: Vec<String>,
-    /// The bytes of a file; - is standard input
+    /// A file whose bytes are the payload; - means standard input
     #[arg(long, value_name = "FILE")]
     pub file: Vec<PathBuf>,
 }

@@ -8,7 +8,7 @@ use super::{OperatorFlags, Output, duration};
 
 #[derive(Debug, Clone, Subcommand)]
 pub enum NodeCommand {
-    /// List the hosts with their zones, their membership and their node ids
+    /// List the hosts with their zones, their node ids and their membership state, such as up or draining
     List {
         #[command(flatten)]
         operator: OperatorFlags,
@@ -19,7 +19,7 @@ pub enum NodeCommand {
         #[arg(long, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Move all replicas away from hosts, which stay in the cluster
+    /// Move all replicas off the given hosts, but keep the hosts in the cluster
     Drain {
         #[command(flatten)]
         nodes: NodesArgs,

@@ -22,7 +22,8 @@ const PROVIDER_FILE_HELP: &str = r#"Example of a file:
 
 Optional fields: jwks_uri, participant_claim, participant_prefix; in a rule: room, room_claim, role."#;
 
-/// Connection, credential and project of a command that manages a project. Each flag may also follow a subcommand.
+/// Flags that choose the connection, the credential and the project for a command that manages a project. Each flag may
+/// come before or after a subcommand.
 #[derive(Debug, Clone, Args)]
 #[command(mut_args = |flag| flag.global(true))]
 pub struct ProjectFlags {
@@ -55,7 +56,7 @@ pub enum ApiKeysCommand {
     Create(CreateApiKeyArgs),
     /// List the project's API keys, without their secrets
     List,
-    /// Create and print a successor of an API key, and end the old key after an overlap
+    /// Create and print a new API key that replaces an old one; the old key stays valid for an overlap period
     Rotate {
         /// Id of the old key, as `conclave keys list` prints it
         #[arg(value_parser = key_id)]

@@ -98,7 +98,7 @@ pub struct HostFlags {
     /// Time for which a host must have been ready before it gets its share of the shard leaders, such as 30s, or off
     #[arg(long, value_name = "DURATION")]
     pub balance_leaders_after: Option<String>,
-    /// Rate at which this host sends snapshots to new and lagging replicas: 1 to 4096
+    /// Rate at which this host sends snapshots to new and lagging replicas, in MiB per second: 1 to 4096
     #[arg(long, value_name = "MIB")]
     pub copy_mib_per_second: Option<String>,
 }
@@ -144,7 +144,7 @@ pub struct GatewayFlags {
 type Pair<'a> = (&'static Spec, &'a Option<String>);
 
 impl HostFlags {
-    /// The options that were given by flag.
+    /// Returns the configuration options that were set on the command line, with their values.
     pub(crate) fn given(&self) -> Vec<(&'static Spec, String)> {
         present([
             (&options::CLUSTER_TOKEN, &self.common.cluster_token),

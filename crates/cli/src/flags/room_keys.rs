@@ -17,7 +17,7 @@ pub enum RoomKeysCommand {
         /// Name of the room
         room: RoomName,
     },
-    /// End a room key and its invite; also succeeds if the key is absent (needs the scope `keys`)
+    /// Revoke a room key and its invite; also succeeds if the key is absent (needs the scope `keys`)
     Revoke {
         /// Name of the room
         room: RoomName,
@@ -63,7 +63,7 @@ pub struct CreateRoomKeyArgs {
     /// Prefix of the invite; the same rules apply as for --prefix [default: inv_]
     #[arg(long, value_name = "PREFIX", requires = "invite")]
     pub invite_prefix: Option<String>,
-    /// Time in which the invite can be redeemed [default: 168h]
+    /// Time until the invite expires and can no longer be redeemed [default: 168h]
     #[arg(long, value_name = "EXPIRES", requires = "invite", value_parser = duration::parse)]
     pub invite_expires: Option<Duration>,
 }

@@ -55,7 +55,7 @@ pub enum StateCommand {
         #[arg(long, visible_alias = "after", value_name = "REVISION", default_value_t = 0)]
         after_revision: u64,
     },
-    /// Show the size and the limits of the room's key-value state; with flags, change the limits first
+    /// Show the size and the limits of the room's key-value state; if flags give new limits, set them first
     #[command(after_help = examples(&["limits my-room", "limits my-room --max-entries 500000 --max-changes 50000"]))]
     Limits(StateLimitsArgs),
 }
@@ -189,8 +189,9 @@ pub struct EntryWriteArgs {
     #[arg(long, value_name = "PREFIX", group = "condition", requires = "since")]
     pub if_unchanged: Option<KeyPrefix>,
     /// Room revision for --if-unchanged, such as the one that `list --output json` prints
-    // `requires` alone would accept `--since` together with, say, `--if-absent`. clap skips `requires` when the
-    // required flag (`--if-unchanged`) conflicts with a flag that was given. So list the conflicts explicitly.
+    // The conflicts are listed explicitly, because `requires` alone would accept `--since` with, say, `--if-absent`.
+    // The reason is that `--if-absent` conflicts with `--if-unchanged`, and clap does not demand a flag that conflicts
+    // with a given one.
     #[arg(
         long,
         value_name = "REVISION",
@@ -219,7 +220,7 @@ pub struct ListEntriesArgs {
 pub struct KeySelectionArgs {
     /// Name of the room
     pub room: RoomName,
-    /// Start of the keys [default: all keys]
+    /// Select only keys that start with this prefix [default: all keys]
     pub prefix: Option<KeyPrefix>,
     /// A single key, instead of a prefix
     #[arg(long, conflicts_with = "prefix")]
@@ -236,8 +237,8 @@ pub struct StateLimitsArgs {
     /// Maximum total size of keys, values and headers, 1 MiB to 16 GiB [new room: 1 GiB]
     #[arg(long, value_name = "BYTES", value_parser = value_parser!(u64).range(STATE_BYTES_RANGE))]
     pub max_bytes: Option<u64>,
-    /// Number of recent changes to keep, 1 to 100000. Watchers, conditional writes and `history` read these changes
-    /// [new room: 10000]
+    /// Number of recent changes that the room keeps, 1 to 100000. Watchers, conditional writes and `history` read these
+    /// changes [new room: 10000]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(MAX_CHANGES_RANGE))]
     pub max_changes: Option<u64>,
     /// Maximum total size of the recent changes that the room keeps, 1 MiB to 16 GiB [new room: 256 MiB]

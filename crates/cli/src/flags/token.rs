@@ -29,7 +29,7 @@ pub struct CreateToken {
     /// Name of the participant that the token identifies
     #[arg(long)]
     pub name: ParticipantName,
-    /// Project that the token gives access to; with --api-key, the default is the key's project
+    /// Project that the token gives access to; with --api-key, defaults to the project of that API key
     #[arg(long, default_value = "default", default_value_if("api_key", ArgPredicate::IsPresent, None))]
     pub project: Option<ProjectId>,
     /// Restrict the token to this room; defaults to all rooms of the project
@@ -39,15 +39,15 @@ pub struct CreateToken {
     #[arg(long, default_value_t)]
     pub role: Role,
     /// Scope to grant, such as `queues.send`, `sync=notes/*` or `state.read=config/*`; may be repeated; defaults to
-    /// `admin`, which grants everything except `secrets` and `keys`: these two have to be named
+    /// `admin`, which includes every scope except `secrets` and `keys`
     #[arg(long = "scope")]
     pub scopes: Vec<String>,
     /// Lifetime of the token
     #[arg(long, default_value = "24h", value_parser = duration::parse)]
     pub expires: Duration,
     /// Ask the gateway at --address to sign the token with this API key, instead of using the cluster token
-    // This flag has no environment variable on purpose. Otherwise, exporting an API key would silently make existing
-    // scripts sign their tokens with that key instead of the cluster token.
+    // This flag deliberately has no environment variable. With one, a user who exports an API key would unknowingly
+    // make existing scripts sign their tokens with that key instead of the cluster token.
     #[arg(long, value_name = "KEY")]
     pub api_key: Option<SecretText>,
     #[command(flatten)]
@@ -57,8 +57,8 @@ pub struct CreateToken {
 #[derive(Debug, Clone, Args)]
 #[command(mut_group("credential_source", |group| group.arg("id").required(true)))]
 pub struct RevokeToken {
-    // This field must come first. `ProjectFlags` marks every flag defined so far as global, which would include the
-    // flags of any earlier field.
+    // This field must come first. `ProjectFlags` marks every flag defined so far as global, so it would also make the
+    // flags of an earlier field global.
     #[command(flatten)]
     pub flags: ProjectFlags,
     #[command(flatten)]
@@ -66,8 +66,8 @@ pub struct RevokeToken {
     /// Id of the token to revoke, as `conclave token inspect` prints it; use it instead of passing the token
     #[arg(long)]
     pub id: Option<String>,
-    /// With --id: the time at which the token expires, such as 2030-01-31T09:00:00Z [default: the cluster never forgets
-    /// the id]
+    /// With --id: the time at which the token expires, such as 2030-01-31T09:00:00Z; the cluster can then drop the
+    /// revocation [default: keep the revocation for ever]
     #[arg(long, value_name = "TIME", conflicts_with_all = ["credential", "file"], value_parser = parse_timestamp)]
     pub expire_time: Option<Timestamp>,
 }

@@ -1,9 +1,9 @@
 //! The `dev` role: runs a whole cluster with a gateway in one process, on loopback, and prints getting-started
 //! instructions.
 //!
-//! The hosts run the production code and talk over real sockets; they only share the process. The first start chooses
-//! the host addresses and the cluster token, and saves them in the data folder. Later starts must reuse these values,
-//! because the cluster recognizes its hosts by them.
+//! The hosts run the production code and talk over real sockets. The only difference from production is that they share
+//! one process. The first start chooses the host addresses and the cluster token, and saves them in the data folder.
+//! Later starts must reuse these values, because the cluster recognizes its hosts by them.
 
 mod certificates;
 

@@ -86,7 +86,8 @@ pub(super) async fn serve(
         let pages = if serves_metrics { probes::metrics_page(gateway.figures()) } else { Routes::default() };
         probes::spawn(listener, pages, table.table(), Option::is_some)
     });
-    // The probe port closes together with the clients' port, so that a stopping gateway does not look ready.
+    // Close the health check port as soon as the gateway stops accepting clients, so that a stopping gateway does not
+    // look ready.
     let close_probes = async {
         stop.cancelled().await;
         drop(probes);

@@ -68,8 +68,8 @@ pub async fn run(config: HostConfig) -> Result<()> {
         failed = failure.wait_for(Option::is_some) => failed.ok().and_then(|failed| failed.clone()),
     };
     if let Some(failed) = failed {
-        // Close the store before exiting, so that the process does not abort in a flush. Ignore an error from closing:
-        // the original failure is the one to report.
+        // Close the store before exiting, because exiting during a RocksDB flush can abort the process. Ignore an error
+        // from closing: the original failure is the one to report.
         let _ = tokio::time::timeout(FAILED_STOP_TIMEOUT, running.stop()).await;
         bail!("{failed}");
     }
@@ -79,10 +79,11 @@ pub async fn run(config: HostConfig) -> Result<()> {
     running.stop().await
 }
 
-/// Returns the table of the cluster that a host with a new data folder enters, or `None` if the folder is not new or no
-/// cluster is found. Fails if a running host already has this host's address.
+/// Finds the cluster that a host with a new data folder should join, and returns that cluster's table. Returns `None`
+/// if the folder is not new or no cluster is found. Fails if a running host already has this host's address.
 ///
-/// Must run before the listener is bound. Two starting hosts would otherwise wait for each other's answer.
+/// Must run before this host binds its listener. A bound listener accepts connections but does not answer yet, so two
+/// starting hosts that ask each other for the cluster table would both wait.
 async fn find_cluster_if_new(config: &HostConfig) -> Result<Option<ClusterTable>> {
     if !arrival::is_new(&config.data, &config.cluster.token) {
         return Ok(None);
@@ -113,7 +114,8 @@ fn open_data_folder(config: &HostConfig, advertise: &str, found: Option<ClusterT
     Ok(folder)
 }
 
-/// Time that a host gets to stop after it has failed or was removed. Longer than the time limits of the stop's steps.
+/// Time that a host gets to shut down after it has failed or was removed from the cluster. Longer than the time limits
+/// of the individual shutdown steps.
 const FAILED_STOP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time that the log writer gets to exit after the host has stopped.
 const LOG_THREAD_EXIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -140,8 +142,9 @@ impl RunningHost {
     }
 }
 
-/// Waits until nothing else uses the store, and closes it. Closing flushes the memtables, which can take seconds. If a
-/// background task closed the store instead, the process could exit in the middle of that flush, and would abort.
+/// Waits until nothing else uses the store, and closes it. Closing flushes the memtables, which can take seconds.
+/// Without the wait, a background task could drop the last reference and close the store. If the process exited during
+/// that flush, it would abort.
 async fn close_store(engine: Arc<dyn Engine>) -> Result<()> {
     let deadline = tokio::time::Instant::now() + STORE_RELEASE_TIMEOUT;
     while Arc::strong_count(&engine) > 1 && tokio::time::Instant::now() < deadline {

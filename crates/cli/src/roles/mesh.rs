@@ -1,4 +1,5 @@
-//! Mounts the MCP endpoint (`conclave-mesh`) in a gateway, and signs the tokens with which the endpoint calls rooms.
+//! Adds the MCP endpoint (`conclave-mesh`) to a gateway, and signs the tokens that the endpoint uses for its calls to
+//! rooms.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use tokio_util::sync::CancellationToken;
 /// Participant name that the MCP endpoint uses in its calls to rooms.
 const PARTICIPANT: &str = "conclave-mesh";
 const TOKEN_LIFETIME: Duration = Duration::from_secs(2 * 60 * 60);
-/// Age at which a token is replaced. Until then the same token is used, so that the gateway verifies it only once.
+/// Age at which the MCP endpoint replaces the token that it uses in its calls to rooms. Reusing a token saves work,
+/// because the gateway verifies each token only once.
 const RENEW_AFTER_MS: u64 = 60 * 60 * 1_000;
 
 /// Serves the paths of the MCP endpoint on the gateway's port. `stop` must be the token that stops the gateway.
@@ -27,7 +29,7 @@ pub(super) fn mount(gateway: &mut Gateway, tokens: Arc<ProjectTokens>, options: 
     }
 }
 
-/// Signs and caches one token with all permissions for each project.
+/// Signs and caches one token per project. Each token grants all permissions in its project.
 pub(super) struct ProjectTokens {
     table: TableWatch,
     cluster_token: ClusterToken,
@@ -38,8 +40,8 @@ pub(super) struct ProjectTokens {
 
 #[derive(Default)]
 struct Cache {
-    /// The newest cluster table seen. All cached tokens were signed while the projects, keys and revocations were those
-    /// of this table.
+    /// The newest cluster table seen. Its projects, keys and revocations have not changed since any of the cached
+    /// tokens was signed.
     table: Option<Arc<ClusterTable>>,
     tokens: HashMap<ProjectId, CachedToken>,
 }
@@ -55,7 +57,8 @@ impl ProjectTokens {
         Arc::new(ProjectTokens { table, cluster_token, clock, cache: Mutex::default(), access_changed })
     }
 
-    /// Notifies the receivers of [`Credentials::revocations`] as cluster tables arrive. Never returns.
+    /// Watches the cluster table. Whenever the credentials in the table change, notifies the receivers of
+    /// [`Credentials::revocations`]. Never returns.
     pub async fn follow_table(&self) {
         let mut table = self.table.clone();
         loop {

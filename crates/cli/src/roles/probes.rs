@@ -1,4 +1,4 @@
-//! The probe port: plain text with only health checks and metrics, for orchestrators whose probes cannot use TLS.
+//! Serves health checks and metrics on a separate port without TLS, for orchestrators whose probes cannot use TLS.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use tracing::{error, info};
 
 use crate::config::Address;
 
-/// Service names of the gRPC health checks for readiness and liveness. A gateway uses the same names on its client
-/// port.
+/// Service names of the gRPC health checks: `READY` for readiness, and `LIVE` for liveness. A gateway uses the same
+/// names on its client port.
 const READY: &str = "";
 const LIVE: &str = "live";
 
@@ -40,8 +40,8 @@ pub(super) fn metrics_page(source: Arc<dyn Source>) -> Routes {
     routes
 }
 
-/// Serves `pages` and gRPC health until the returned handle is dropped. The node is ready while `is_ready` holds for
-/// the value of `state`.
+/// Serves the HTTP routes in `pages` and the gRPC health service, until the returned handle is dropped. The health
+/// service reports the node as ready while `is_ready` returns true for the current value of `state`.
 pub(super) fn spawn<T: Send + Sync + 'static>(
     listener: TcpListener,
     pages: Routes,

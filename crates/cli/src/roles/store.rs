@@ -118,8 +118,8 @@ fn abort_on_damage(verdict: StoreInvalidator) -> Arc<Damage> {
     Damage::new(move |reason| {
         match verdict.condemn(reason) {
             Ok(()) => error!(reason, "the store is damaged and condemned: the process stops"),
-            // Marking the store as damaged failed. After a restart, the next read of the corrupt data detects the
-            // damage again.
+            // The store could not be marked as damaged, so a restarted host will open it again. That host detects the
+            // damage again when it next reads the corrupt data.
             Err(unwritten) => error!(reason, %unwritten, "the store is damaged: the process stops"),
         }
         process::abort();
@@ -164,8 +164,8 @@ mod tests {
         fs::remove_dir_all(root.path().join("store")).expect("a lost disk");
         let second = write_to_store_and_get_generation(root.path());
         assert!(second > 1 && write_to_store_and_get_generation(root.path()) == second);
-        // Replace the store with an empty folder, as if a new disk were mounted. The host must again switch to a new
-        // store with a higher number.
+        // Replace the store with an empty folder, as if a new disk were mounted. As above, the host must create a new
+        // store with a higher generation number.
         let store = folder(root.path()).store_path();
         fs::remove_dir_all(&store).expect("a lost disk");
         fs::create_dir(&store).expect("an empty disk");

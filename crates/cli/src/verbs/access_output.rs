@@ -1,7 +1,7 @@
 //! Prints the results of the commands for projects, credentials and secrets.
 //!
-//! Table output replaces control characters in every cell, because display names, scopes and rules are text that other
-//! users wrote.
+//! Table output replaces control characters in every cell. Display names, scopes and rules come from other users, and
+//! could otherwise send escape sequences to the terminal.
 
 use anyhow::Result;
 use prost_types::Timestamp;
@@ -36,8 +36,8 @@ pub fn fields(output: Output, fields: &[(&str, Value)]) -> Result<()> {
     print::text(&text)
 }
 
-/// Prints a new key alone on standard output, so that a shell can capture it, and the explanation on standard error.
-/// JSON output is the object `description` with the additional field `key`.
+/// Prints a new key. Only the key goes to standard output, so that a shell can capture it; `explanation` goes to
+/// standard error. In JSON mode, prints the object `description` with the additional field `key` instead.
 pub fn new_key(output: Output, key: &str, mut description: Value, explanation: &str) -> Result<()> {
     if output == Output::Json {
         description["key"] = json!(key);

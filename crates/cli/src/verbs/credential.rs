@@ -24,7 +24,8 @@ pub struct ProjectClient {
 }
 
 impl ProjectClient {
-    /// Authenticates with the first credential that is given: the API key, the cluster token, or `--token`.
+    /// Connects to the gateway. If the flags give several credentials, prefers the API key, then the cluster token,
+    /// then `--token`.
     pub async fn connect(flags: &ProjectFlags) -> Result<ProjectClient> {
         let project = flags.project.as_ref();
         if let Some(key) = &flags.api_key {
@@ -43,7 +44,8 @@ impl ProjectClient {
         }
     }
 
-    /// Authenticates with `key`. Without `project`, asks the gateway for the key's project.
+    /// Returns a client that authenticates with `key`. If `project` is `None`, asks the gateway which project the key
+    /// belongs to.
     pub async fn with_key(flags: &ClientFlags, key: &str, project: Option<&ProjectId>) -> Result<ProjectClient> {
         let client = connect(flags, key).await?;
         let name = match project {

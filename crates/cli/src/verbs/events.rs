@@ -69,7 +69,7 @@ fn event_lines(output: Output, event: v1::Event) -> String {
     std::iter::once(Row::of(event)).chain(entries).map(|row| line(output, &row) + "\n").collect()
 }
 
-/// A line to print.
+/// The data of one output line, which describes an event or a state entry.
 struct Row {
     revision: u64,
     time: Option<String>,

@@ -46,8 +46,8 @@ fn reason_of(error: &anyhow::Error) -> Option<ErrorReason> {
     error.downcast_ref::<ClientError>().and_then(|error| error.reason)
 }
 
-/// Returns the error's metadata if a condition of a commit did not hold. Only a commit's error has the metadata key
-/// `index`, which tells it from a failed condition outside a commit.
+/// Returns the error's metadata if a condition of a commit did not hold. A conditional write outside a commit fails
+/// with the same reason, but only a commit's error has the metadata key `index`.
 fn metadata_of_failed_commit_condition(error: &anyhow::Error) -> Option<&BTreeMap<String, String>> {
     let ClientError { reason, metadata, .. } = error.downcast_ref()?;
     (*reason == Some(ErrorReason::ConditionFailed) && metadata.contains_key("index")).then_some(metadata)

@@ -21,12 +21,12 @@ use names::NameError;
 
 /// Feature level from which hosts can decode the command that changes a node's state.
 const NODE_STATES_LEVEL: FeatureLevel = FeatureLevel(2);
-/// Time for which the CLI tries to propose a command through one list of hosts. The time is long enough to try two dead
-/// hosts and to wait for an election.
+/// Time limit for one attempt to propose a command. An attempt tries the hosts of the metadata group in turn. The time
+/// is long enough to try two dead hosts and to wait for an election.
 const PROPOSE_WITHIN: Duration = Duration::from_secs(15);
-/// Number of attempts to propose a command. Each attempt takes the hosts of the metadata group from the newest cluster
-/// table. Together the attempts last a minute. A group that accepts nothing for that long has lost its majority and
-/// needs an operator.
+/// Number of attempts to propose a command to the metadata group. Each attempt looks up the group's hosts in the newest
+/// cluster table. Together the attempts last a minute. If the group accepts no proposal for that long, it has lost its
+/// majority, and an operator must repair it.
 const PROPOSE_ATTEMPTS: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,7 +93,7 @@ async fn change_nodes(client: &OperatorClient, action: Action, arguments: &Nodes
     Ok(())
 }
 
-/// Returns the nodes that `names` stand for, each once.
+/// Looks up the nodes with the given `names`. Returns each node only once, even if several names match it.
 fn select<'a>(
     table: &'a ClusterTable,
     action: Action,
@@ -104,7 +104,7 @@ fn select<'a>(
     for name in names {
         let found = names::matching(table, name);
         // Several removed nodes may have had the same address, so one name can match all of them. That ambiguity is an
-        // error only when resuming a node.
+        // error only for `Action::Resume`, which brings one removed node back into the cluster.
         let is_choice_irrelevant = action != Action::Resume && found.iter().all(|node| node.state == NodeState::Gone);
         match found.as_slice() {
             [] if if_known => eprintln!("{name} is skipped: the cluster has no host of that name"),
@@ -119,9 +119,9 @@ fn select<'a>(
 
 fn reason_to_skip(table: &ClusterTable, action: Action, node: &Node) -> Option<&'static str> {
     match action {
-        // Below the feature level `NODE_STATES_LEVEL`, no node can be draining, so there is nothing to resume. From
-        // that level on, resume even a node that is listed as up, because the table may not yet show a drain that has
-        // just begun.
+        // Skip `resume` only below the feature level `NODE_STATES_LEVEL`, where no node can be draining. At or above
+        // that level, resume even a node that is listed as up, because the table may not yet show a drain that has just
+        // begun.
         Action::Resume => (table.feature_level < NODE_STATES_LEVEL).then_some("is up already"),
         _ => (node.state == NodeState::Gone).then_some("was removed already"),
     }
@@ -137,8 +137,8 @@ fn check_feature_level(table: &ClusterTable) -> Result<()> {
     Ok(())
 }
 
-/// Fails unless all of `leaving` can be drained. The cluster checks only one node at a time, so it would accept the
-/// first nodes and refuse the rest.
+/// Fails unless enough hosts remain to drain all of `leaving`. The cluster itself checks one node at a time, so without
+/// this check it could start draining some nodes and refuse the rest.
 fn check_enough_hosts_remain(table: &ClusterTable, leaving: &[&Node]) -> Result<()> {
     let stays = |node: &&Node| {
         node.state != NodeState::Draining && !leaving.contains(node) && !table.moves.lost.contains(&node.node)

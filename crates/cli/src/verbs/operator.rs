@@ -64,9 +64,9 @@ pub(super) async fn table(client: &OperatorClient) -> Result<Arc<ClusterTable>> 
     found.context("the table went away")
 }
 
-/// Finds out whether TLS is the reason why the cluster table has not arrived; the table client retries without
-/// reporting errors. Returns a TLS failure if no host answers and at least one call fails because of TLS. Waiting
-/// longer would not help then.
+/// Checks whether a TLS problem keeps the cluster table from arriving. The check is needed because the client that
+/// fetches the table retries without reporting errors. Returns the TLS error if no host answers and at least one call
+/// fails because of TLS. In that case, waiting longer for the table would not help.
 async fn tls_failure_of_all_hosts(client: &OperatorClient) -> Option<String> {
     tokio::time::sleep(DIAGNOSE_AFTER).await;
     let meta_client = client.meta_client();

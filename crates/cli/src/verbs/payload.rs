@@ -1,4 +1,4 @@
-//! Reads the bodies to send from the command line, files and standard input.
+//! Reads the payloads that a command sends. They come from the command line, from files or from standard input.
 
 use std::io::Read;
 use std::path::Path;
@@ -14,7 +14,8 @@ pub struct Content {
     pub content_type: &'static str,
 }
 
-/// Returns one body per argument: JSON first, then texts, then files.
+/// Returns one message or item body per command-line argument: first the JSON arguments, then the texts, then the
+/// files' contents.
 pub fn read(payload: Payload) -> Result<Vec<Content>> {
     let json = payload.json.into_iter().map(|json| Content { body: json.into(), content_type: "application/json" });
     let mut contents: Vec<Content> = json.chain(payload.text.into_iter().map(text)).collect();

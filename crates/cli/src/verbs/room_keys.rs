@@ -62,7 +62,8 @@ async fn list(client: &Client, output: Output, room: &RoomName) -> Result<()> {
     }
 }
 
-/// Uses the invite itself as the credential, because its holder usually has no token yet.
+/// Exchanges an invite for a room key. Authenticates with the invite itself, because its holder usually has no token
+/// yet.
 async fn redeem(flags: &ClientFlags, source: &CredentialArgs) -> Result<()> {
     let invite = credential::read(source)?.context("no invite is given")?;
     let client = credential::connect(flags, &invite).await?;

@@ -16,8 +16,9 @@ use super::print;
 use crate::flags::{Output, StatusArgs};
 
 const HOST_COLUMNS: [&str; 7] = ["host", "store", "replicas", "leading", "metadata", "stopped", "state"];
-/// Fields of a host that only the JSON output has. The table cannot get more columns after `state`, because scripts
-/// read that free-text column up to the end of the line. `conclave node list` shows these fields in a table.
+/// Fields of a host that appear only in the JSON output. They cannot be appended to the table, because `state` must
+/// stay its last column: scripts read that free text up to the end of the line. `conclave node list` shows these fields
+/// in a table.
 const HOST_JSON_KEYS: [&str; 3] = ["zone", "membership", "node"];
 const SHARD_COLUMNS: [&str; 9] =
     ["shard", "epoch", "leader", "voters", "learners", "stopped", "caught_up", "behind", "moving"];
@@ -129,7 +130,8 @@ fn shard(table: &ClusterTable, id: ShardId, asked: &[HostReport]) -> Vec<Value> 
     let from = running.and_then(|running| running.from).and_then(|from| Some((from.replica, address(from.node)?)));
     let to = running.and_then(|running| address(running.to?));
     let mut behind = behind_of(&members);
-    // Do not list a move's new replica as behind while the replica that it replaces still votes and has caught up.
+    // During a move, the new replica is expected to lag. Do not list it as behind as long as the old replica still
+    // votes and has caught up.
     if from.is_some() && behind_of(from.as_slice()).is_empty() {
         behind.retain(|host| Some(*host) != to);
     }

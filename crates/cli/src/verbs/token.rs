@@ -23,7 +23,8 @@ pub async fn run(command: TokenCommand) -> Result<()> {
     }
 }
 
-/// Creates a participant token on the authority of the cluster's operator.
+/// Creates a participant token for `project`. Signs it with the key that the holder of the cluster token (the operator)
+/// uses, so no API key is needed.
 pub fn create_signed_token(
     table: &ClusterTable,
     cluster_token: &ClusterToken,

@@ -18,7 +18,7 @@ use super::window::Outgoing;
 /// idle sessions.
 const BUFFERS: (usize, usize) = (2 << 10, 32 << 10);
 
-/// An item for the stream's encoder.
+/// A value that the session passes to the encoder of its gRPC stream: a frame to send, or an order to reset the stream.
 #[derive(Debug)]
 pub enum Sent {
     Frame(Outgoing),

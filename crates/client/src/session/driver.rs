@@ -165,14 +165,15 @@ async fn wait_for_subscription_buffer_space(shared: &Shared, overflow: Overflow,
     tokio::pin!(taken, closing);
     loop {
         tokio::select! {
-            // The send fails only if the application dropped the subscription. The update is not needed in that case.
+            // Ignore the result. Sending the update into the subscription's buffer fails only if the application has
+            // dropped the subscription, and then the update is not needed.
             _ = &mut taken => break,
             () = &mut closing => break,
             _ = pulse.ticks.tick() => shared.ping(),
         }
     }
-    // The session read no frames while it waited for buffer space. Restart the silence timeout, so that the session
-    // does not mistake this wait for a lost stream.
+    // The session read no frames while it waited for buffer space. Restart the timer that detects a silent server, so
+    // that the session does not mistake this wait for a lost stream.
     pulse.heard = Instant::now();
 }
 

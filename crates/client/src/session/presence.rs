@@ -49,8 +49,8 @@ impl Presence {
     /// Handles the reply to an AttachParticipant or DetachParticipant frame.
     ///
     /// If an AttachParticipant frame failed, returns the last AttachParticipant frame that succeeded. The caller must
-    /// resend the returned frame. If the session has just reconnected, the new gateway may have received only the
-    /// failed frame, and would not know the participant at all.
+    /// resend the returned frame. The reason is that, after a reconnect, the new gateway may have received only the
+    /// failed frame. Without the resent frame, that gateway would not know the participant at all.
     pub fn answered(&mut self, change: Change, result: &Result<Response, ClientError>) -> Option<Bytes> {
         self.changes -= 1;
         match (change, result) {
@@ -71,7 +71,7 @@ impl Presence {
         }
     }
 
-    /// Records that reattaching the participant failed.
+    /// Records that the session failed to attach its participant again after a reconnect.
     pub fn lose(&mut self, why: ClientError) {
         self.attached = None;
         self.lost = Some(why);
@@ -81,13 +81,14 @@ impl Presence {
         self.lost.as_ref()
     }
 
-    /// Returns the frame that puts the participant back into the room after a reconnect. Returns `None` while an
-    /// AttachParticipant or DetachParticipant frame is unanswered, because the session resends that newer frame anyway.
+    /// Returns the frame that puts the participant back into the room after a reconnect. Returns `None` while a newer
+    /// AttachParticipant or DetachParticipant frame is unanswered, because the session resends that frame instead.
     pub fn renewal(&self) -> Option<Bytes> {
         self.attached.as_ref().filter(|_| self.changes == 0).map(|attached| attached.frame.clone())
     }
 
-    /// Returns how often the session must ping to keep its participant's lease from expiring.
+    /// Returns the interval at which the session must ping, so that its participant does not time out and leave the
+    /// room.
     pub fn pulse(&self) -> Option<Duration> {
         Some(self.attached.as_ref()?.lease? / PINGS_PER_LEASE)
     }

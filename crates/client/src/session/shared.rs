@@ -9,8 +9,8 @@
 //! 2. the unanswered frames of earlier streams;
 //! 3. new frames.
 //!
-//! The subscriptions are restored before any request is resent. This keeps a guarantee across reconnects: the client
-//! receives earlier events before it receives the reply to a later request.
+//! The subscriptions are restored before any request is resent. So even across a reconnect, the client receives the
+//! reply to a request only after the events that happened before that request.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -61,7 +61,7 @@ pub struct Shared {
     state: Mutex<State>,
     /// Wakes waiting tasks in these cases:
     ///
-    /// - The send window may have room for another frame.
+    /// - The limits on unacknowledged frames may now allow another frame.
     /// - The session is closing or has ended.
     /// - The server refused to put the participant back into the room after a reconnect.
     changed: Notify,
@@ -75,8 +75,9 @@ struct State {
     presence: Presence,
     /// The ping waiting to be sent, if any.
     ping: Option<Outgoing>,
-    /// Queue of frames that expect no reply, such as Unsubscribe. The queue stays small: the participant and each
-    /// subscription add about two frames, one to restore them and one to end them.
+    /// Queue of frames that expect no reply, such as Unsubscribe. The queue stays small, because each subscription adds
+    /// only about two frames: one that restores it after a reconnect, and one that ends it. The same holds for the
+    /// session's participant.
     control_frames: VecDeque<Bytes>,
     /// Id of the gRPC stream that may send frames. Each reconnect opens a stream with a higher id. `None` while
     /// disconnected.
@@ -157,8 +158,8 @@ impl Shared {
 
     pub fn credit(&self, number: u64, events: u32) {
         let mut state = self.state.lock();
-        // While the session is reconnecting, do not queue a Credit frame. After the reconnect, the session sends a
-        // Subscribe frame that already includes these `events`.
+        // While the session is reconnecting, do not queue a Credit frame. After the reconnect, the session sends a new
+        // Subscribe frame, whose credit already includes `events`.
         if let Some(frame) = state.subscriptions.credit(number, events).filter(|_| state.stream.is_some()) {
             state.control_frames.push_back(frame);
             wake(state);
@@ -250,8 +251,8 @@ impl Shared {
         state.resume_token = welcome.resume_token;
         state.room_uid = welcome.room_uid;
         state.stream = Some(number);
-        // Restore the participant before the subscriptions. A subscription to ephemeral messages depends on the
-        // participant being in the room.
+        // After a reconnect, put the session's participant back into the room before renewing the subscriptions. A
+        // subscription to ephemeral messages depends on the participant being in the room.
         let renewals = state.presence.renewal().into_iter().chain(state.subscriptions.renewals());
         state.control_frames = renewals.collect();
         wake(state);
@@ -319,8 +320,8 @@ impl Shared {
         state.closing && state.window.is_idle()
     }
 
-    /// Ends the session and resets its gRPC stream. A clean end of the stream would make the server remove the
-    /// participant from the room immediately, which a reset avoids.
+    /// Ends the session and resets its gRPC stream. After a reset, the server does not remove the participant from the
+    /// room immediately, as it would after a clean end of the stream.
     pub fn abort_stream(&self) {
         self.state.lock().streams += 1;
         self.finish(ClientError::closed());
@@ -343,7 +344,8 @@ impl Shared {
     }
 }
 
-/// Releases the lock and then wakes the encoder, so that the encoder does not block on the lock.
+/// Releases the lock and then wakes the task that encodes outgoing frames. In this order, the woken task does not block
+/// on the lock.
 fn wake(mut state: MutexGuard<'_, State>) {
     let encoder = state.encoder.take();
     drop(state);

@@ -66,8 +66,8 @@ impl Subscription {
         told
     }
 
-    /// Raises the number of unacknowledged deliveries that this subscription may hold by `events`. Has no effect unless
-    /// the subscription is to a queue.
+    /// Allows this subscription to hold `events` more unacknowledged deliveries. Has no effect unless the subscription
+    /// is to a queue.
     pub fn credit(&self, events: u32) {
         self.shared.credit(self.number, events);
     }
@@ -111,7 +111,7 @@ enum State {
     Begun,
 }
 
-/// An update that does not fit into its subscription's buffer yet.
+/// An update that waits for space in its subscription's full buffer.
 #[derive(Debug)]
 pub struct Overflow {
     pub reader: mpsc::Sender<UpdateResult>,
@@ -173,8 +173,8 @@ impl Subscriptions {
         self.live.clear();
     }
 
-    /// Puts an update into a subscription's buffer. If the buffer is full, returns the update to the caller instead. If
-    /// `told` is an error, also removes the subscription.
+    /// Puts the update or error `told` into the buffer of subscription `number`. If the buffer is full, returns `told`
+    /// to the caller instead. If `told` is an error, also removes the subscription.
     pub fn hand(&mut self, number: u64, told: UpdateResult) -> Option<Overflow> {
         let record = self.live.get_mut(&number)?;
         match &told {

@@ -4,8 +4,8 @@
 //!
 //! - Frames are sent in sequence order on every stream.
 //! - A frame is kept until its reply arrives.
-//! - The client never acknowledges past an unanswered write (durable frame). For example, while write 5 has no reply,
-//!   `acknowledged` is at most 4.
+//! - The sequence number up to which the client acknowledges replies stays below that of any unanswered write (durable
+//!   frame). For example, while write 5 has no reply, `acknowledged` is at most 4.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -37,7 +37,7 @@ pub enum FrameClass {
 /// A frame to put on the stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outgoing {
-    /// 0 for frames that expect no reply.
+    /// Sequence number of the frame; 0 for a frame that expects no reply.
     pub sequence: u64,
     pub acknowledged: u64,
     /// The encoded body field of the frame.
@@ -52,7 +52,7 @@ pub struct Full;
 struct Pending<R> {
     sequence: u64,
     body: Bytes,
-    /// `None` once the reply has arrived.
+    /// Handle through which the caller receives the reply. `None` once the reply has arrived.
     reply: Option<R>,
 }
 
@@ -136,7 +136,8 @@ impl<R> Window<R> {
         };
         let body = pending.body.clone();
         if class == FrameClass::Durable {
-            // The cluster's byte limit also counts each frame's `sequence` and `acknowledged` fields.
+            // The cluster's limit on unacknowledged bytes counts whole frames. Add the size of the `sequence` and
+            // `acknowledged` fields to each body.
             let envelopes = (self.in_window + 1) * ENVELOPE_BYTES;
             let bytes = self.in_window_bytes + body.len() + envelopes;
             let fits = self.in_window < self.limits.frames && bytes <= self.limits.bytes;
@@ -156,7 +157,7 @@ impl<R> Window<R> {
     /// Records that the reply to frame `sequence` has arrived, and returns the handle through which the caller gets the
     /// reply. Returns `None` if the frame is not waiting for a reply.
     pub fn answer(&mut self, sequence: u64) -> Option<R> {
-        // Ignore replies to frames that this stream has not sent yet.
+        // Ignore a reply to a frame that the client has not yet sent on the current stream.
         if self.unsent.front().is_some_and(|(unsent, _)| sequence >= *unsent) {
             return None;
         }
@@ -231,8 +232,9 @@ impl<R> Window<R> {
 
     /// Returns the index in `durable` of the write frame with this sequence number.
     ///
-    /// If the session sent only writes, `durable` has consecutive sequence numbers, and a subtraction gives the index.
-    /// Frames that are not writes leave gaps in the numbers, and the lookup falls back to binary search.
+    /// If the session sent only writes, the frames in `durable` have consecutive sequence numbers. Subtracting the
+    /// first frame's number then gives the index. Frames that are not writes leave gaps in the numbers, in which case
+    /// the lookup uses binary search.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.durable.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

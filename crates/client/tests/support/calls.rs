@@ -1,4 +1,4 @@
-//! Implements the few RPCs of the fake cluster that tests call.
+//! The fake cluster's gRPC methods. Only the few methods that the tests call are implemented.
 
 use std::time::Duration;
 
@@ -33,7 +33,7 @@ impl RoomService for Service {
         Ok(Response::new(v1::GetRoomResponse { room: Some(room), revision: 7 }))
     }
 
-    /// Lists two rooms in each of four shards.
+    /// Lists the rooms of this fake cluster, which has four shards with two rooms each.
     async fn list_rooms(
         &self,
         request: Request<v1::ListRoomsRequest>,

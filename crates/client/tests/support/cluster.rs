@@ -59,7 +59,8 @@ struct State {
     calls: usize,
     /// Number of applied items after which the hosts stop sending replies, until `unmute` is called.
     mute_after: Option<usize>,
-    /// Number of applied items after which the leader steps down. The leader discards the next frame that it receives.
+    /// Number of applied items after which the fake leader steps down. The leader steps down when the next frame
+    /// arrives, and discards that frame.
     step_down_after: Option<usize>,
     /// Number of upcoming unary writes whose reply is lost. The host applies each of these writes, but returns a
     /// connection error.
@@ -186,7 +187,7 @@ impl Host {
         host
     }
 
-    /// Ends the process, as SIGKILL would.
+    /// Stops the simulated process abruptly, as SIGKILL would stop a real one.
     pub async fn kill(&mut self) {
         if let Some(runtime) = self.runtime.take() {
             let closed = tokio::task::spawn_blocking(move || runtime.shutdown_timeout(PATIENCE));

@@ -34,7 +34,7 @@ pub struct Attachment {
     replies: mpsc::Sender<Result<ServerFrame, Status>>,
 }
 
-/// The gateway's end of a FollowMessages stream.
+/// The fake gateway's side of a `FollowMessages` stream: the client's request, and a sender for the responses.
 pub struct Follow {
     pub request: v1::FollowMessagesRequest,
     pub elements: mpsc::Sender<Result<v1::FollowMessagesResponse, Status>>,

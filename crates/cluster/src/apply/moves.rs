@@ -1,7 +1,7 @@
-//! Records the controller's decisions: begins, reverses and ends moves.
+//! Applies the balancing controller's decisions to the cluster table: begins, reverses and ends replica moves.
 //!
-//! Once the cluster table names a replica neither among its group's replicas nor in the group's move, the replica never
-//! rejoins the group. Its host erases it.
+//! The cluster table lists a replica either among its group's replicas, or as part of the group's running move. Once it
+//! is listed in neither place, the replica never rejoins the group, and its host erases it.
 
 use conclave_types::{Epoch, GroupId, ReplicaId};
 
@@ -54,7 +54,8 @@ fn reverse(table: &mut ClusterTable, group: GroupId) -> Result<(), MetaRefusal> 
     let running = take_move(table, group)?;
     let leaving = running.to.map(|node| replica_listed_on_node(table, group, node)).transpose()?;
     exchange(table, group, leaving, running.from)?;
-    // The replica that was just listed again needs a new id if its host lost its store during the move.
+    // Reversing the move has put the old replica back into the table. If that replica's host lost its store during the
+    // move, the replica needs a new id.
     new_store::replace_lost_replicas_of_all_groups(table);
     Ok(())
 }
@@ -121,7 +122,8 @@ pub(crate) mod tests {
         MetaCommand::RegisterNode { node: node(number), address, zone: String::new(), store }
     }
 
-    /// Returns a cluster of `hosts` hosts at feature level 2. Hosts 1 to 3 hold all replicas of its four active shards.
+    /// Returns the table of a cluster with `hosts` hosts and four active shards, at feature level 2. Hosts 1 to 3 hold
+    /// all replicas.
     pub(crate) fn running_cluster(hosts: u8) -> ClusterTable {
         let activate = (0..4).map(|shard| MetaCommand::ActivateShard { shard: ShardId(shard) });
         let commands = activate.chain((4..=hosts).map(|number| register(number, 1)));

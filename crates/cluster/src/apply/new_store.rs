@@ -5,10 +5,10 @@
 //! new id, at the same position in the shard's replica list. The new replica gets its data from its peers. Raft
 //! messages addressed to the old ids get no answer.
 //!
-//! A shard that is still being created is an exception: its replica list does not change until the shard is active.
-//! Hosts initialize the shard's Raft group from that list. If two hosts saw different lists, they would create two
-//! separate Raft groups. The shard's lost replicas are replaced when the shard becomes active, which means that its
-//! Raft group has started. A shard acknowledges no write before it is active.
+//! A shard that is still being created is an exception: its replica list does not change until the shard is active,
+//! which means that its Raft group has started. The reason is that hosts initialize the Raft group from that list. If
+//! two hosts saw different lists, they would create two separate Raft groups. The shard's lost replicas are therefore
+//! replaced only when the shard becomes active. Before that, the shard acknowledges no write.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ use conclave_types::{Epoch, GroupId, NodeUuid, ReplicaId};
 use super::{LostGroup, MetaRefusal};
 use crate::table::{ClusterTable, Node, Replica, Shard, ShardState};
 
-/// Handles the loss of `node`'s store number `lost`: gives new ids to the replicas that were in this store.
+/// Records that `node` has lost its store (database) with the number `lost`. Replaces each replica that was in this
+/// store by a new replica with a new id.
 pub(super) fn replace_lost_replicas(
     table: &mut ClusterTable,
     node: NodeUuid,
@@ -32,7 +33,8 @@ pub(super) fn replace_lost_replicas(
     Ok(())
 }
 
-/// Gives a new id to each listed replica whose store was lost, except in shards that are still being created.
+/// Assigns a new replica id to each replica in the cluster table whose store was lost. Skips shards that are still
+/// being created.
 pub(super) fn replace_lost_replicas_of_all_groups(table: &mut ClusterTable) {
     renew(&mut table.meta_replicas, &table.nodes, &mut table.next_replica);
     for shard in table.shards.iter_mut().filter(|shard| shard.state == ShardState::Active) {

@@ -1,4 +1,4 @@
-//! Drains, removes and resumes nodes, as operators ask.
+//! Applies an operator's request to drain a node, to remove it, or to put it back into service.
 
 use conclave_types::NodeUuid;
 

@@ -16,10 +16,10 @@ const AVOID_FOR: Duration = Duration::from_secs(10 * 60);
 pub(super) struct AvoidedTargets(BTreeMap<NodeUuid, Instant>);
 
 impl AvoidedTargets {
-    /// Returns the hosts that must not receive replicas in this round. `failing` and `away` come from
-    /// [`Waits`](super::decide::Waits). A host is avoided for a while if it answers but takes too long to start a
-    /// replica that is moving to it (`failing`). A host that stops answering (`away`) is no longer avoided, because an
-    /// operator may be repairing and restarting it.
+    /// Returns the hosts that must not receive replicas in this round of balancing. `failing` and `away` come from
+    /// [`Waits`](super::decide::Waits). A host in `failing` answers, but has not started a replica that is moving to
+    /// it. If that takes too long, the host is put on the returned list for a while. A host in `away` does not answer.
+    /// It is taken off the list, because an operator may be repairing and restarting it.
     pub fn observe(
         &mut self,
         failing: &BTreeMap<NodeUuid, Duration>,

@@ -16,7 +16,7 @@ use crate::table::{Move, NodeState, Replica};
 pub(super) const MAX_MOVES: usize = 8;
 /// Maximum number of concurrent moves to one host. It matches the number of snapshots that a host receives at a time.
 pub(super) const MAX_MOVES_PER_TARGET: usize = 2;
-/// Time for which a replica move waits for a host that does not answer. A restart of the host usually takes less.
+/// Time after which a replica move gives up on a host that does not answer. Restarting a host usually takes less time.
 pub(super) const TARGET_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct Rules {
@@ -30,7 +30,8 @@ pub(super) struct Rules {
 pub(super) struct Waits {
     /// The hosts that do not answer, each with the time for which it has been silent.
     pub away: BTreeMap<NodeUuid, Duration>,
-    /// The hosts that answer, but do not run a replica that is moving to them.
+    /// The hosts that answer, but are the target of a replica move and are not running the new replica. Each is listed
+    /// with the time for which this has been so.
     pub failing: BTreeMap<NodeUuid, Duration>,
 }
 
@@ -42,15 +43,16 @@ pub(super) fn decide(health: &Health<'_>, waits: &Waits, rules: &Rules) -> Chang
         rules.replace_after.is_some_and(|after| away >= after || table.moves.lost.contains(node))
     };
     change.lost = away.iter().filter(|(node, away)| is_lost(node, **away)).map(|(node, _)| *node).collect();
-    // Raise the replication only when enough hosts are up for the full target, so that it never rests at two replicas.
-    // A group of two stops when either host stops, so it is less available than a single replica.
+    // Raise the number of replicas per shard only when enough hosts are up for the configured number, so that groups
+    // never stay at two replicas. A group of two stops when either host stops, so it is less available than a single
+    // replica.
     let up = table.nodes.values().filter(|node| node.state == NodeState::Up && health.answers(node.node)).count();
     if up >= rules.replication {
         change.replication = table.replication.max(rules.replication);
     }
     if change != ChangePlacement::keeping(table) {
-        // Return the change without planning moves. The next round plans them, from a table that already includes this
-        // change.
+        // Return this change without planning any replica moves. The balancer plans them on its next pass, from a
+        // cluster table that already includes this change.
         return change;
     }
     let is_given_up = |node: NodeUuid| {
@@ -77,8 +79,8 @@ enum Verdict {
 
 fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl Fn(NodeUuid) -> bool) -> Verdict {
     let Some((leader, status)) = health.leader(group) else { return Verdict::Continue };
-    // Decide nothing until the leader's cluster table includes the move. With an older table, the leader may be about
-    // to change the voters in the opposite direction.
+    // Decide nothing until the group's leader has a cluster table that includes this replica move. A leader with an
+    // older table may be about to make the opposite change to the voters.
     let knows_move = health.reports.get(&leader.node).is_some_and(|host| host.table_revision >= running.began.0);
     if !knows_move || status.changing_members {
         return Verdict::Continue;
@@ -91,8 +93,8 @@ fn judge(health: &Health<'_>, group: GroupId, running: &Move, is_given_up: impl 
     let leaving_votes = running.from.as_ref().map(votes);
     match (leaving_votes, target_learns) {
         (None | Some(false), false) => Verdict::End,
-        // The move is stuck, but the leaving replica is not a voter, so reversing the move would save no voter. End the
-        // move instead.
+        // The move is stuck. Reversing it would only help by keeping the old replica as a voter, but that replica is
+        // not a voter. End the move instead.
         (Some(false), true) if is_stuck => Verdict::End,
         (None | Some(true), _) if is_stuck => Verdict::Reverse,
         _ => Verdict::Continue,
@@ -110,14 +112,16 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
         if targets.len() >= MAX_MOVES {
             break;
         }
-        // A move that replaces an unreachable host's replica (a repair) does not need a ready target host. The loss of
-        // that host may have made all other hosts unready, so the repair could otherwise never begin.
+        // A repair is a move that replaces a replica on an unreachable host. It may begin even if its target host is
+        // not ready. Losing a host can make all other hosts report that they are not ready, so a repair that waited
+        // might never begin.
         let is_repair = waiting.from.is_some_and(|node| !health.answers(node));
         let has_room = |node: NodeUuid| {
             health.reports.get(&node).is_some_and(|host| host.ready || is_repair)
                 && targets.iter().filter(|target| **target == Some(node)).count() < MAX_MOVES_PER_TARGET
         };
-        // Only a group's first move can begin, because its later moves build on the first.
+        // If several replica moves are planned for one Raft group, only the first can begin. The later moves assume
+        // that the first has finished.
         if seen.insert(waiting.group) && waiting.to.is_none_or(has_room) && may_begin_move(health, &waiting, is_paused)
         {
             targets.push(waiting.to);
@@ -127,14 +131,15 @@ fn moves_to_begin(health: &Health<'_>, ending: &[GroupId]) -> Vec<WaitingMove> {
     begin
 }
 
-/// True if the move can safely begin now. A move that replaces a replica on a silent host needs only enough voters in
-/// its group. Any other move requires that moves are not paused and that all staying replicas are healthy.
+/// True if the move can safely begin now. If the leaving replica's host does not answer, the group only needs to have
+/// enough voters. Any other move requires that moves are not paused, and that all replicas that stay in the group are
+/// healthy.
 pub(super) fn may_begin_move(health: &Health<'_>, waiting: &WaitingMove, is_paused: bool) -> bool {
     match waiting.from {
         Some(node) if !health.answers(node) => health.has_enough_voters(waiting.group),
         from => {
-            // Only the replicas that stay must be healthy. A fault of the leaving replica may be the very reason why
-            // its host is being drained.
+            // Require only the replicas that stay in the group to be healthy. The leaving replica may be faulty, which
+            // may be the very reason why its host is being drained.
             let healthy = health.healthy_voters(waiting.group);
             let mut staying = health.table.members(waiting.group).filter(|(replica, _)| Some(replica.node) != from);
             !is_paused && staying.all(|(replica, _)| healthy.contains(&replica))

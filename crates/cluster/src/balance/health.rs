@@ -20,7 +20,8 @@ pub(super) struct Health<'a> {
     pub reports: &'a Reports,
     /// The nodes that get no new replicas for now, because they recently could not run one.
     pub avoided: BTreeSet<NodeUuid>,
-    /// The reported status of every running replica. Replica ids are unique in the cluster.
+    /// The reported status of every running replica. The key needs no group, because replica ids are unique in the
+    /// whole cluster.
     replicas: BTreeMap<ReplicaId, &'a ShardStatus>,
 }
 
@@ -55,12 +56,14 @@ impl<'a> Health<'a> {
         self.table.running_replicas(group).filter(is_healthy).collect()
     }
 
-    /// Returns the number of entries that the leader has applied and the replica has not, if the replica has any data.
+    /// Returns the number of entries that the leader has applied and the replica has not. Returns `None` if the replica
+    /// has reported no applied index.
     pub fn lag(&self, replica: Replica, leader: &ShardStatus) -> Option<u64> {
         Some(leader.applied_index.unwrap_or_default().saturating_sub(self.status(replica)?.applied_index?))
     }
 
-    /// True if the group is active and has at least two healthy voters, or one if it has only one voter.
+    /// True if the group is active and has at least two healthy voters. For a group with a single voter, it is enough
+    /// that this voter is healthy.
     pub fn has_enough_voters(&self, group: GroupId) -> bool {
         let shard = group.shard().and_then(|id| self.table.shard(id));
         let is_active = shard.is_none_or(|shard| shard.state == ShardState::Active);
@@ -68,8 +71,8 @@ impl<'a> Health<'a> {
         is_active && needed.is_some_and(|needed| self.healthy_voters(group).len() >= needed)
     }
 
-    /// Returns the target nodes of running moves that have seen their move in the cluster table, but do not run the new
-    /// replica.
+    /// Returns the nodes that should be running a new replica for an unfinished move, but are not. Counts only nodes
+    /// whose copy of the cluster table already contains the move.
     pub fn move_targets_not_running_replica(&self) -> impl Iterator<Item = NodeUuid> {
         self.table.moves.running.iter().filter_map(|(group, running)| {
             let (new, _) = self.table.members(*group).find(|(replica, _)| Some(replica.node) == running.to)?;
@@ -87,8 +90,8 @@ impl<'a> Health<'a> {
         found.map(|replica| replica.node)
     }
 
-    /// Returns a group that has too few healthy voters, if there is one. While such a group exists, all replica moves
-    /// except repairs are paused.
+    /// Returns a Raft group that has too few healthy voters, if there is one. While such a group exists, only replica
+    /// moves that repair a group may begin.
     pub fn endangered_group(&self) -> Option<GroupId> {
         self.table.groups().find(|group| !self.has_enough_voters(*group))
     }

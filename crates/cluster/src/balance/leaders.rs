@@ -1,4 +1,4 @@
-//! Measures the load of each shard, and chooses leaderships to transfer.
+//! Measures the load of each shard, and chooses which shards should transfer their leadership to another host.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -11,8 +11,8 @@ use super::health::Health;
 use crate::client::MetaClient;
 use crate::table::NodeState;
 
-/// Maximum number of leadership transfers in one round. Each transfer pauses its shard, and more concurrent transfers
-/// would make each pause longer.
+/// Maximum number of leadership transfers that the balancer starts at once. Each transfer pauses its shard, and more
+/// concurrent transfers would make each pause longer.
 const MAX_TRANSFERS: usize = 4;
 /// Time over which a shard's load is averaged, so that a short burst of load does not cause a leadership transfer.
 const LOAD_WINDOW: Duration = Duration::from_secs(20);
@@ -51,7 +51,7 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
-    /// Returns true if the leadership has moved.
+    /// Asks the shard's leader to transfer its leadership. Returns true if the transfer succeeded.
     pub async fn run(&self, client: &MetaClient) -> bool {
         let done = client.transfer_leadership(&self.leader, self.shard, self.to).await;
         match &done {

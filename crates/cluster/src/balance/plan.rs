@@ -1,4 +1,4 @@
-//! Asks the placement planner which moves the cluster still needs.
+//! Asks the placement planner which replicas still have to move to other hosts.
 
 use conclave_placement::{MoveInput, NodeState as PlanState, PlanNode, plan_moves};
 use conclave_types::{GroupId, NodeUuid};
@@ -7,7 +7,8 @@ use super::health::Health;
 use crate::command::WaitingMove;
 use crate::table::{ClusterTable, Node, NodeState};
 
-/// Returns the moves that are needed after the running ones, most urgent first. A group may occur more than once.
+/// Returns the replica moves that will still be needed once the running moves have ended, most urgent first. The list
+/// may have several moves for one group.
 pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     let table = health.table;
     let nodes: Vec<PlanNode> =
@@ -23,8 +24,8 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     let of_metadata = plan_moves(&metadata).into_iter().map(|planned| (GroupId::META, planned));
     let of_shards = plan_moves(&shards).into_iter().map(|planned| (planned.shard.group(), planned));
     let waiting = of_metadata.chain(of_shards).map(|(group, planned)| {
-        // A repair is a move away from a node that does not answer. A group cannot change its voters while one of its
-        // learners does not answer either, so the repair replaces that learner first.
+        // A repair is a move away from a node that does not answer. The group may also have a learner that does not
+        // answer. Such a learner blocks every change of the voters, so the repair replaces the learner first.
         let is_repair = planned.from.is_some_and(|node| !health.answers(node));
         let learner = is_repair.then(|| health.silent_learner(group)).flatten();
         WaitingMove { group, from: learner.or(planned.from), to: planned.to }
@@ -32,9 +33,9 @@ pub(super) fn waiting_moves(health: &Health<'_>) -> Vec<WaitingMove> {
     waiting.collect()
 }
 
-/// Describes a node for the planner. Returns `None` for a draining or lost node that does not answer. The planner gives
-/// priority to moving replicas off nodes that are missing from its input. This repair must come first, because it
-/// blocks the shard's other moves.
+/// Describes a node for the planner. Returns `None` for a draining or lost node that does not answer, which leaves the
+/// node out of the planner's input. The planner then moves that node's replicas first. They must move first, because a
+/// shard's other moves wait while one of its replicas is unreachable.
 fn describe_node_for_planner(health: &Health<'_>, node: &Node) -> Option<PlanNode> {
     let state = match (node.state, health.answers(node.node)) {
         (NodeState::Draining, true) => PlanState::Leaving,
@@ -42,14 +43,15 @@ fn describe_node_for_planner(health: &Health<'_>, node: &Node) -> Option<PlanNod
         (_, true) if health.avoided.contains(&node.node) => PlanState::Draining,
         (_, true) => PlanState::Up,
         (_, false) if health.table.moves.lost.contains(&node.node) => return None,
-        // Treat a host that does not answer, but is not lost yet, as draining. It then keeps its replicas and gets no
-        // new ones.
+        // The host does not answer, but has not been declared lost yet. Plan it as `Draining`, which to the planner
+        // means that the host keeps its replicas and gets no new ones.
         (_, false) => PlanState::Draining,
     };
     Some(PlanNode { node: node.node, zone: node.zone.clone(), weight: 1, state })
 }
 
-/// Returns the target size of the metadata group. A group of five stays at five for as long as five hosts remain.
+/// Returns the number of replicas that the metadata group should have. The number is at most three, except that a group
+/// that already has five replicas keeps five while at least five hosts are up.
 fn target_metadata_replica_count(table: &ClusterTable) -> usize {
     let remaining = table.nodes.values().filter(|node| node.state == NodeState::Up).count();
     match table.meta_replicas.len() {

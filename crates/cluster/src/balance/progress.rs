@@ -1,4 +1,4 @@
-//! Describes running and waiting moves for operators.
+//! Describes the replica moves that are running or waiting to start, so that operators can follow their progress.
 
 use std::fmt;
 
@@ -41,9 +41,9 @@ pub enum MoveStep {
     Copying,
     /// The new replica is receiving the log.
     CatchingUp,
-    /// The leader is changing the voters.
+    /// The Raft leader is changing the group's set of voters.
     Voting,
-    /// The voters have changed, and the controller is about to end the move.
+    /// The group's voters have changed, and the controller is about to mark the replica move as finished.
     Ending,
 }
 
@@ -60,8 +60,8 @@ impl fmt::Display for MoveStep {
     }
 }
 
-/// Returns the running and the waiting replica moves, and the reason if moves are paused. Uses the same rules as the
-/// controller that starts the moves.
+/// Returns the replica moves that are running and those that wait to start. If moves are paused, also returns the
+/// reason. Uses the same rules as the controller that starts the moves.
 pub fn progress(table: &ClusterTable, reports: &Reports) -> Progress {
     let health = Health::new(table, reports);
     let running: Vec<_> =

@@ -1,5 +1,5 @@
-//! Tests the decisions about replica moves against a model of the hosts. In the model, each Raft group adopts the
-//! cluster table's membership one round after the decision.
+//! Tests the decisions about replica moves against a model of the hosts. A round is one step of the model. When a
+//! decision changes a Raft group's members in the cluster table, the group adopts these members one round later.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +53,8 @@ impl Model {
         decide(&Health::new(&self.table, &self.reports()), &self.waits, &self.rules)
     }
 
-    /// Commits one round of decisions. Returns false if there were none.
+    /// Lets the balancer decide once which moves to begin, end or reverse, and applies the decisions to the cluster
+    /// table. Returns false if they change nothing.
     fn decide(&mut self) -> bool {
         let change = self.decisions();
         if change == ChangePlacement::keeping(&self.table) {
@@ -71,8 +72,8 @@ impl Model {
         true
     }
 
-    /// Sets each group's voters to the replicas in the cluster table, unless one of the group's new replicas is on a
-    /// host that does not answer.
+    /// Simulates the membership changes of the Raft groups: makes each group's voters match its replicas in the cluster
+    /// table. Skips a group that has a new replica on a host that does not answer.
     fn follow_table(&mut self) {
         for (group, voters) in &mut self.voters {
             let listed: Vec<Replica> = self.table.members(*group).map(|(replica, _)| replica).collect();
@@ -125,8 +126,8 @@ fn silent_host_loses_its_replicas_after_the_timeout_and_gets_replicas_again_on_r
     assert!(!model.decide(), "switched off");
     model.rules.replace_after = Some(REPLACE_AFTER);
     assert!(model.decide());
-    // Simulate a new metadata leader, which measures each host's absence from zero again. The host must still count as
-    // lost.
+    // Simulate a change of the metadata group's leader. The new leader does not know how long the host has been
+    // unreachable, and starts counting at zero. The host must still count as lost.
     model.waits.away.insert(node(1), Duration::ZERO);
     model.settle();
     assert_eq!((model.table.replicas_held_by(node(1)), model.table.moves.lost.len()), (0, 1));
@@ -211,14 +212,14 @@ fn leaders_move_only_to_hosts_that_have_been_ready_long_enough() {
 
 #[test]
 fn leader_of_a_busy_shard_moves_only_after_a_whole_window_of_high_load() {
-    // Host that leads each shard. The hosts lead nearly the same number of shards, so only load can cause a leadership
-    // transfer.
+    // Host that leads each shard. The hosts lead nearly the same number of shards, so only a difference in load can
+    // cause a leadership transfer.
     const LEADER_OF_SHARD: [u8; 4] = [1, 1, 2, 3];
     let model = Model::new(running_cluster(3));
     let settled = BTreeSet::from([1, 2, 3].map(node));
     let (mut meter, start) = (LoadMeter::default(), Instant::now());
-    // Gives the load meter reports in which each of the first host's two shards has applied `entries` log entries since
-    // the start. The other shards have applied none.
+    // Passes status reports to the load meter. In these reports, the two shards that the first host leads have each
+    // applied `entries` log entries since the start. The other shards have applied none.
     let mut transfers_after = |seconds: u64, entries: u64| {
         let mut reports = model.reports();
         for (host, report) in &mut reports {

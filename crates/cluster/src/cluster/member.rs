@@ -16,8 +16,8 @@ use crate::neighbours;
 use crate::service::MetaEndpoint;
 use crate::table::{ClusterTable, NodeState};
 
-/// Keeps this host's entry in the cluster table up to date, and records the cluster's id in the data folder. Both need
-/// a cluster table, so they wait until the cluster has been created.
+/// Keeps this host's entry in the cluster table up to date, and records the cluster's id in the data folder. Both tasks
+/// need a cluster table, so they start only after the cluster has been created.
 pub(super) struct Member {
     pub endpoint: Arc<MetaEndpoint>,
     pub client: MetaClient,
@@ -27,7 +27,8 @@ pub(super) struct Member {
 }
 
 impl Member {
-    /// Runs until the host can no longer take part in the cluster.
+    /// Does this host's background work as a cluster member: checks its cluster token and data folder, and keeps the
+    /// host registered. Runs until the host can no longer take part in the cluster.
     pub async fn run(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         tokio::try_join!(self.check_token(), self.check_folder_matches_cluster(folder), self.keep_registered(folder))
             .map(drop)
@@ -50,8 +51,8 @@ impl Member {
         }
     }
 
-    /// Saves the addresses of the other hosts in the data folder, for the next start. Does nothing on a founding host
-    /// whose initial host list still names all the other hosts.
+    /// Saves the addresses of the other hosts in the data folder, for the next start. Does nothing if this host is a
+    /// founder of the cluster and its list of initial hosts already contains all those addresses.
     fn remember_other_hosts(&self, table: &ClusterTable, folder: &DataFolder) {
         let others = table.present_nodes().filter(|other| other.node != self.endpoint.node);
         let others: BTreeSet<String> = others.map(|other| other.address.clone()).collect();
@@ -64,12 +65,12 @@ impl Member {
         }
     }
 
-    /// Keeps this host registered in the cluster table. Keeps running as long as the host is in the cluster: the first
-    /// table may arrive late, and a later table may mark the host as removed.
+    /// Keeps this host registered in the cluster table. Does not return after the first registration, because a later
+    /// version of the table may mark the host as removed. If no table has arrived yet, waits for one.
     ///
     /// Registers at every start, even if this host's copy of the table already lists the host. That copy can be out of
-    /// date. For example, the data folder may be an old copy whose replicas the cluster has since replaced. Replaced
-    /// replicas receive no updates, so the host's table would never show the problem.
+    /// date. For example, the data folder may have been restored from a backup, and the cluster may since have replaced
+    /// its replicas. Replaced replicas receive no updates, so the host would never learn this from its own table.
     async fn keep_registered(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut watch = self.endpoint.table.clone();
         let mut registered = false;
@@ -80,8 +81,9 @@ impl Member {
                 }
                 continue;
             };
-            // Record the cluster id in a new data folder only once the table lists this node. Until then the folder
-            // counts as new, so at its next start the host can still take the place of a lost host.
+            // Record the cluster id in a new data folder only once the table lists this node. A folder without the id
+            // counts as new. Only a host with a new folder can, at its next start, replace a lost host that had the
+            // same address.
             if folder.cluster().is_some() || table.node(self.endpoint.node).is_some() {
                 folder.learn_cluster(table.cluster)?;
                 self.remember_other_hosts(&table, folder);
@@ -99,8 +101,8 @@ impl Member {
         }
     }
 
-    /// Checks that the data folder belongs to the same cluster as the other hosts named at startup. A folder that
-    /// has no cluster id yet is checked as soon as the host has a table.
+    /// Checks that the data folder belongs to the same cluster as the other hosts in the configuration. If the folder
+    /// has no cluster id yet, waits for the host's first cluster table and checks that table's id instead.
     async fn check_folder_matches_cluster(&self, folder: &DataFolder) -> Result<(), ClusterError> {
         let mut tables = self.endpoint.table.clone();
         let first_table = async { Some(tables.wait_for(Option::is_some).await.ok()?.as_ref()?.cluster) };

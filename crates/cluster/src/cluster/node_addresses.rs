@@ -18,11 +18,13 @@ impl Cluster {
         Some(self.endpoint.table.borrow().as_ref()?.node(node)?.address.clone())
     }
 
-    /// Asks other hosts for the node's address, and yields each answer as it arrives. A host answers only once its
-    /// cluster table is newer than this host's. That may never happen, so the caller must set a timeout.
+    /// Asks other hosts for the node's address, and yields each answer as it arrives. A host that is asked delays its
+    /// answer until its cluster table is newer than the local table. That may never happen, so the caller must set a
+    /// timeout.
     ///
-    /// While the cluster is being founded, no host has a cluster table. So if this host has no table, it also asks each
-    /// seed host for that host's own node id, to find out whether the seed is `node`.
+    /// While the cluster is being founded, no host has a cluster table in which to look up the address. So if this host
+    /// has no table, it also asks each seed (a configured host address) for its node id. If the id is `node`, the
+    /// seed's address is the answer.
     pub fn reported_addresses(&self, node: NodeUuid) -> BoxStream<'static, String> {
         let own_table = self.endpoint.table.borrow().clone();
         let members = own_table.iter().flat_map(|table| table.members(GroupId::META));

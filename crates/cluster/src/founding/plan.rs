@@ -30,7 +30,8 @@ pub(super) fn plan_shards(
     let mut shards: Vec<PlannedShard> = shards
         .map(|shard| PlannedShard { nodes: shard.replicas.clone(), preferred_leader: preferred_position(shard) })
         .collect();
-    // The controller balances more strictly than `plan`. Make its moves now, while there is nothing to copy.
+    // A running cluster balances replicas more strictly than `plan` does, and would soon move some of them. Apply those
+    // moves to the initial placement now, while the replicas have no data to copy.
     let holders = shards.iter().map(|shard| shard.nodes.clone()).collect();
     for planned in plan_moves(&MoveInput { nodes: input.nodes, replication, shards: holders }) {
         let nodes = &mut shards[usize::from(planned.shard.0)].nodes;

@@ -83,8 +83,8 @@ impl IdentityFileRecord {
             Some(number) => number.parse().ok().filter(|number| *number > FIRST_STORE).ok_or("store")?,
             None => FIRST_STORE,
         };
-        // Identity files written by older versions have no `store_begun` line. For those files, a recorded cluster id
-        // shows that the first store was already created.
+        // `store_begun` records that the store was created. Older versions of Conclave did not write that line. In
+        // their identity files, a recorded cluster id shows that the node's first store was already created.
         let store_begun = facts.contains_key("store_begun") || store == FIRST_STORE && cluster.is_some();
         Ok(IdentityFileRecord {
             node: fact(facts, "node").ok_or("node")?,

@@ -1,7 +1,7 @@
 //! Remembers the addresses of the other hosts, so that a host finds its cluster after the configured hosts are gone.
 //!
-//! The addresses are in a file beside the store, because a host needs them most when it has lost its store. The file has
-//! one address per line. It is only a hint: a host without the file uses its configuration alone.
+//! The addresses are in a file outside the store, because a host needs them most when it has lost its store. The file
+//! has one address per line. The file is optional: without it, a host uses only its configuration.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::table::check_address;
 const FILE: &str = "conclave-hosts";
 
 impl DataFolder {
-    /// Returns the addresses that were last remembered.
+    /// Returns the most recently saved addresses of the other hosts.
     pub(crate) fn other_hosts(&self) -> BTreeSet<String> {
         let text = fs::read_to_string(self.path().join(FILE)).unwrap_or_default();
         text.lines().filter(|line| check_address(line).is_ok()).map(str::to_owned).collect()

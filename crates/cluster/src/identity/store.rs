@@ -5,9 +5,9 @@
 //! ```
 //! Each arrow is one durable change of the identity file. If a crash interrupts a step, the host repeats the step. The
 //! host marks a store as created before it first writes to the store. If a store with this mark is missing, the host
-//! knows that it has lost data and is not starting for the first time. Store numbers never decrease, so a number
-//! identifies the store that a replica was assigned to. Every writer of the identity file locks the whole record, so a
-//! concurrent update cannot erase the "condemned" flag.
+//! knows that it has lost data and is not starting for the first time. Store numbers never decrease, so no number is
+//! reused, and a number tells which store a replica was assigned to. Every writer of the identity file locks the file's
+//! whole content, so a concurrent update cannot erase the "condemned" flag.
 //!
 //! The new store's number M is the current Unix time in seconds, or N+1 if that is greater. Always using N+1 would be
 //! unsafe: if the identity file was restored from an old copy, an earlier store may already have had the number N+1.
@@ -22,14 +22,14 @@ use conclave_faults::Point;
 
 use super::{DataFolder, FolderError, Identity, Origin, io_error};
 
-/// Number of a node's first store.
+/// Sequence number of a node's first store. A store that replaces an unusable one gets the next number.
 pub const FIRST_STORE: u32 = 1;
 
 const STORE: &str = "store";
 /// Maximum length of the stored reason why a store is unusable. Only operators read the reason.
 const MAX_REASON_BYTES: usize = 512;
 
-/// Handle for marking the current store as unusable. May be used from any thread.
+/// Handle for marking this host's current store (its RocksDB database) as unusable. Any thread may use the handle.
 #[derive(Debug, Clone)]
 pub struct StoreInvalidator(Arc<Identity>);
 
@@ -45,11 +45,12 @@ impl StoreInvalidator {
     }
 }
 
-/// Describes the replacement of an unusable store by a new one.
+/// Record that a node's unusable store was replaced by a new one, with the reason and both paths.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Successor {
     pub reason: String,
-    /// Path of the unusable store. The store stays on disk for inspection until its replacement is itself replaced.
+    /// Path of the unusable store. That store stays on disk for inspection, until the new store becomes unusable too
+    /// and is replaced.
     pub condemned: PathBuf,
     /// Path of the new store.
     pub store: PathBuf,
@@ -72,7 +73,7 @@ impl DataFolder {
         self.identity.record.lock().store_begun
     }
 
-    /// Returns the reason why the store was marked unusable, or `None` if it is usable.
+    /// Returns the reason why the store was marked unusable, or `None` if the store is usable.
     pub fn condemned(&self) -> Option<String> {
         self.identity.record.lock().condemned.clone()
     }

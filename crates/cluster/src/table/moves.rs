@@ -13,14 +13,14 @@ use super::{ClusterTable, Node, NodeState, Replica, TableError, TableRevision};
 pub struct Moves {
     /// The unfinished move of each group that has one.
     pub running: BTreeMap<GroupId, Move>,
-    /// Nodes that have been away for so long that their replicas are rebuilt on other nodes.
+    /// Nodes that have been unreachable for so long that their replicas are rebuilt on other nodes.
     pub lost: BTreeSet<NodeUuid>,
     /// Number of moves that have ended since the cluster was created.
     pub ended: u64,
 }
 
-/// An unfinished change of one group's replicas. The cluster table already lists the replicas that the group will have
-/// after the change.
+/// An unfinished move of one Raft group's replica between hosts. The cluster table already lists the replicas that the
+/// group will have after the move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Move {
     /// The replica that leaves the group. It keeps running until the move ends.
@@ -46,8 +46,8 @@ impl ClusterTable {
         self.moves.running.get(&group)?.from
     }
 
-    /// Returns the replicas of a group that must keep running: first those that the table lists, then the replica that
-    /// an unfinished move is removing.
+    /// Returns the replicas of a group that must keep running. The group's members in the table come first. If an
+    /// unfinished move is removing a replica, that replica comes last.
     pub fn running_replicas(&self, group: GroupId) -> impl Iterator<Item = Replica> {
         self.members(group).map(|(replica, _)| replica).chain(self.leaving_replica(group))
     }
@@ -57,7 +57,8 @@ impl ClusterTable {
         self.groups().flat_map(|group| self.running_replicas(group)).filter(|replica| replica.node == node).count()
     }
 
-    /// True if the replica has left its group for ever. False if this table is too old to know the replica.
+    /// True if the replica has left its group for ever. False if the replica's id was assigned after this version of
+    /// the cluster table.
     pub fn has_retired(&self, group: GroupId, replica: ReplicaId) -> bool {
         replica < self.next_replica && self.running_replicas(group).all(|running| running.replica != replica)
     }

@@ -1,4 +1,4 @@
-//! One host of a test cluster: memory engine, real transport, real gRPC.
+//! One host of a test cluster. It stores its data in memory, but talks to other hosts over the real gRPC transport.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -142,7 +142,7 @@ impl TestHostSetup {
 
 pub struct Host {
     pub cluster: Cluster,
-    /// Sets the leader hints that the host reports.
+    /// Channel through which a test sets the shard leaders that this host reports.
     pub led: watch::Sender<LeaderHints>,
     transport: Arc<GrpcTransport>,
     raft: Arc<RaftNode>,
@@ -167,8 +167,8 @@ impl Host {
         }
         self.transport.shutdown().await;
         self.served.await.unwrap().unwrap();
-        // The tasks in `steps` end only when the Raft log's write queue closes. Dropping all group handles closes that
-        // queue.
+        // The tasks in `steps` end only when the Raft log's write queue closes. That queue closes once all handles of
+        // Raft groups are dropped, so drop them first.
         drop((self.raft, self.cluster));
         for step in self.steps {
             step.await.unwrap();

@@ -1,9 +1,9 @@
 //! Reduces an update to the blocks that are valid and whose dependencies are all present.
 //!
-//! An editor that missed an update keeps later updates as pending. Yjs includes the pending updates whenever it replies
-//! to a state vector. In the reply, a Skip block stands for the missing clocks. If the missing clocks would come first,
-//! Yjs writes no Skip block. The blocks after a clock gap cannot be applied until the missing update arrives. Other
-//! clients' blocks that depend on those blocks must wait as well.
+//! An update can have gaps. If an editor misses an update, Yjs keeps the later updates as pending, and includes them
+//! whenever it replies to a state vector. In that reply, a Skip block stands for the missing clocks, unless they come
+//! before the Yjs client's first block. The blocks after a gap cannot be applied until the missing update arrives.
+//! Other clients' blocks that depend on those blocks must wait as well.
 //!
 //! An element that the server refuses to store is replaced by a deleted element with the same clocks. The replacement
 //! leaves no clock gap, so later blocks can still be applied.
@@ -25,7 +25,8 @@ use crate::structure::{Block, Bounds, Id, Visitor, walk};
 pub struct Applicable<'a> {
     pub update: Bytes,
     pub flawed: Vec<Unstorable<'a>>,
-    /// For each Yjs client, the clock that the document must reach before more of the update can be applied.
+    /// The update's unmet dependencies. For each Yjs client, holds the clock that the document must reach before more
+    /// of the update can be applied.
     pub missing: Vec<RequiredClock>,
 }
 
@@ -33,7 +34,8 @@ pub struct Applicable<'a> {
 #[derive(Debug)]
 pub struct Unstorable<'a> {
     pub clocks: AddedClocks,
-    /// The first bytes of the elements' encoded content, used to guess the kind of content for the report.
+    /// The first bytes of the elements' encoded content. The message that reports the refused elements uses these bytes
+    /// to guess the kind of content, such as a picture.
     pub content: &'a [u8],
     pub reason: UpdateError,
 }
@@ -47,8 +49,8 @@ pub fn applicable<'a>(update: &'a Bytes, known: Option<&Clocks>) -> Result<Appli
     let mut reach = Reach::new(runs, known)?;
     reach.settle(links);
     let deletes_all = deleted.iter().all(|range| range.to <= reach.end(range.client));
-    // `can_apply_every_block` detects only gaps between two blocks of a client. A Skip block may also come before the
-    // client's first block or after its last block. `has_holes` detects those Skip blocks.
+    // A Yjs Skip block marks a gap in a client's clocks. `can_apply_every_block` detects only gaps between two blocks
+    // of the client. `has_holes` also detects a Skip block before the client's first block or after its last block.
     if !is_flawed && !has_holes && deletes_all && reach.can_apply_every_block() {
         return Ok(Applicable { update: update.clone(), flawed: Vec::new(), missing: Vec::new() });
     }
@@ -81,7 +83,7 @@ struct Outline {
     from: Option<u64>,
 }
 
-/// A block that needs an element of another client.
+/// A dependency between two Yjs clients: the block at `at` needs the element `on`, which another client wrote.
 #[derive(Clone, Copy)]
 struct Link {
     at: Id,
@@ -118,7 +120,7 @@ impl Visitor for Outline {
     }
 }
 
-/// Computes, for each Yjs client, the clock that the document reaches by applying the update.
+/// Computes the clock that each Yjs client will have in the document's state vector once the update is applied.
 struct Reach<'a> {
     known: Option<&'a Clocks>,
     clients: BTreeMap<YjsClient, Reached>,
@@ -147,9 +149,9 @@ impl<'a> Reach<'a> {
         for (client, reached) in &mut clients {
             let known = known.map(|known| known.get(client).copied().unwrap_or_default());
             let next = match known {
-                // A clock range that starts after the document's clock for this client would leave a gap, and cannot be
-                // applied. Take the last range that starts at or before the document's clock. The document already has
-                // all earlier ranges.
+                // Find this client's next applicable clock range in the update: the last range that starts at or before
+                // the document's clock for the client. The document already has all earlier ranges. A later range would
+                // leave a gap, and cannot be applied.
                 Some(known) => reached.runs.iter().rfind(|run| run.from <= known),
                 None => reached.runs.first(),
             };
@@ -163,7 +165,7 @@ impl<'a> Reach<'a> {
         self.known.and_then(|known| known.get(&client)).copied().unwrap_or_default()
     }
 
-    /// Returns the clock up to which the document will have the client's elements after applying the accepted blocks.
+    /// Returns the first clock of `client` that the document will still lack once the accepted blocks are applied.
     fn end(&self, client: YjsClient) -> u64 {
         match (self.clients.get(&client), self.known) {
             (Some(reached), None) if reached.runs.last().is_some_and(|last| reached.to < last.to) => reached.to,
@@ -173,7 +175,7 @@ impl<'a> Reach<'a> {
     }
 
     /// Shortens each client's accepted clock range so that it ends before the first block with a missing dependency.
-    /// Visits each dependency in `links` once.
+    /// `links` lists the dependencies between blocks, and each is visited only once.
     fn settle(&mut self, mut links: Vec<Link>) {
         links.sort_unstable_by_key(|link| (link.on.client, Reverse(link.on.clock)));
         let mut next: BTreeMap<YjsClient, (usize, usize)> = BTreeMap::new();
@@ -215,14 +217,14 @@ impl<'a> Reach<'a> {
     }
 
     /// Returns, for each Yjs client, the clock that the document must reach before more of the update can be applied.
-    /// `others` lists further elements that the update needs but the document lacks. Blocks that wait behind a clock
-    /// gap are not reported as missing; only the gap is.
+    /// `others` lists further elements that the update needs but the document lacks. If a client's blocks cannot be
+    /// applied because earlier clocks of that client are missing, only those earlier clocks are reported.
     fn missing(&self, others: impl Iterator<Item = Id>) -> Vec<RequiredClock> {
         let holes = self.clients.iter().filter_map(|(client, reached)| {
             let end = reached.to.max(self.known(*client));
             let behind = reached.runs.iter().find(|run| run.from > end)?;
-            // A range of clocks is accepted only in part if one of its blocks waits for another client's clocks. Report
-            // this client's own clock gap as missing only if none of its ranges was cut short in this way.
+            // A range of this client's clocks is cut short if one of its blocks waits for another client's clocks.
+            // Report the gap in this client's own clocks only if no range was cut short.
             let is_whole = reached.runs.iter().all(|run| run.to <= end || run.from > end);
             is_whole.then_some(RequiredClock { client: *client, clock: behind.from })
         });
@@ -280,9 +282,9 @@ impl Visitor for Copying<'_, '_> {
         Ok(())
     }
 
-    /// Replaces each unstorable value in the block with a deleted element. Yjs merges a client's consecutive values
-    /// into one block, so the block may also contain valid values. The valid values are kept, even if the room already
-    /// has them.
+    /// Replaces each value in the block that cannot be stored with a deleted element. The block may also contain valid
+    /// values, because Yjs merges a client's consecutive values into one block. The valid values stay in the update,
+    /// even if the room already has them.
     fn flawed(&mut self, block: &Block, reason: UpdateError) -> Result<(), UpdateError> {
         if !self.reach.takes(block) {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Builds human-readable descriptions of the elements that were left out of an update.
+//! Builds human-readable descriptions of the elements that the server removed from an update because it cannot store
+//! them.
 
 use std::fmt;
 
@@ -20,7 +21,8 @@ pub struct LeftOut {
     /// Name of the root type that contained the elements, truncated if long. `None` if the update does not name the
     /// root type. For example, an element inserted next to existing content names only its neighbours.
     pub root: Option<String>,
-    /// The reason for leaving the elements out. [`UpdateError::TooLarge`] includes their size and the limit.
+    /// The reason why the server left these elements out of the update. [`UpdateError::TooLarge`] includes their size
+    /// and the size limit.
     pub reason: UpdateError,
 }
 
@@ -63,8 +65,8 @@ impl fmt::Display for Size {
     }
 }
 
-/// Maximum length of a root type's name in a report. Without this limit, a name as long as a whole update would be
-/// repeated for each omitted element.
+/// Maximum length of a Yjs root type's name in a report about elements that were omitted from an update. The report
+/// repeats the name for each element, and an uncut name could be as long as the whole update.
 const MAX_ROOT_BYTES: usize = 64;
 
 fn shortened(name: &str) -> String {
@@ -86,8 +88,9 @@ struct Known {
     place: Place,
 }
 
-/// Maximum number of elements that `RootTypeNameFinder` visits per update. After that, reports of rejected content omit
-/// the name of the Yjs root type that the content belongs to. The name is only a hint for the user.
+/// Maximum number of elements that `RootTypeNameFinder` visits per update. Beyond this limit, a report of rejected
+/// content does not say which Yjs root type the content belongs to. That is acceptable, because the root type's name is
+/// only a hint for the user.
 const MAX_STEPS: usize = 1 << 20;
 
 impl<'a> RootTypeNameFinder<'a> {
@@ -164,7 +167,8 @@ impl Visitor for Index {
     fn section(&mut self, _: YjsClient, _: u64, _: u64) {}
 }
 
-/// Guesses a human-readable kind of content from its first bytes.
+/// Guesses from the first bytes whether `content` is a picture, a file or another value. Returns a phrase for error
+/// messages.
 fn what(content: &[u8]) -> &'static str {
     const LOOKED_AT_BYTES: usize = 512;
     const PICTURES: [&[u8]; 5] = [b"data:image/", b"\x89PNG", b"\xff\xd8\xff", b"GIF8", b"WEBP"];

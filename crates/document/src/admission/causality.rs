@@ -8,8 +8,9 @@ use conclave_types::AddedClocks;
 use super::UpdateError;
 use crate::structure::Id;
 
-/// A dependency between Yjs clients: the block at clock `at` needs another client's element `on`. `section` is the
-/// index of the update's section (one client's blocks) that contains the dependent block.
+/// A dependency of one Yjs client's block on an element of another client. The block starts at clock `at`, and needs
+/// the element `on`. An update has one section of blocks per client; `section` is the index of the section that
+/// contains the block.
 #[derive(Debug, Clone, Copy)]
 pub struct Link {
     pub section: usize,
@@ -17,7 +18,7 @@ pub struct Link {
     pub on: Id,
 }
 
-/// Consecutive blocks of one client that can be applied together.
+/// Consecutive Yjs blocks of one Yjs client that can be applied together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Step {
     pub section: usize,
@@ -25,9 +26,9 @@ pub struct Step {
     pub to: u64,
 }
 
-/// Returns all blocks of an update, ordered so that each comes after its dependencies. `sections` has the clock range
-/// of each client. `links` lists the dependencies and must be sorted by section and clock. Each dependency is visited
-/// once.
+/// Returns all blocks of an update, ordered so that each comes after its dependencies. `sections` has one clock range
+/// for each Yjs client in the update. `links` lists the dependencies, and must be sorted by the dependent block's index
+/// in `sections` and then by its clock. Each dependency is visited once.
 pub fn order(sections: &[AddedClocks], links: &[Link]) -> Result<Vec<Step>, UpdateError> {
     let mut order = Order::new(sections, links);
     (0..sections.len()).try_for_each(|section| order.finish(section))?;
@@ -37,12 +38,12 @@ pub fn order(sections: &[AddedClocks], links: &[Link]) -> Result<Vec<Step>, Upda
 struct Order<'a> {
     sections: &'a [AddedClocks],
     links: &'a [Link],
-    /// Section indexes, sorted by client.
+    /// Indexes into `sections`, sorted by each section's Yjs client id.
     by_client: Vec<usize>,
-    /// For each client's section of the update, the index range in `links` of the dependencies that are not resolved
-    /// yet.
+    /// For each Yjs client that has blocks in the update, the range of indexes in `links` that holds the client's
+    /// unresolved dependencies.
     next: Vec<(usize, usize)>,
-    /// For each client's section of the update, the clock up to which its blocks have been added to `steps`.
+    /// For each Yjs client in the update, the clock up to which the client's blocks have been added to `steps`.
     applied: Vec<u64>,
     waiting: Vec<bool>,
     steps: Vec<Step>,
@@ -64,8 +65,9 @@ impl<'a> Order<'a> {
         Self { sections, links, by_client, next, applied, waiting, steps: Vec::with_capacity(sections.len()) }
     }
 
-    /// Appends all blocks of one client (a section of the update) to the causal order. First appends the other clients'
-    /// blocks that these blocks depend on. Searches depth-first, with an explicit stack.
+    /// Appends all blocks of one Yjs client (one section of the update) to the causally ordered list of blocks. If a
+    /// block depends on blocks of other clients, appends those first. Follows the dependencies depth-first, with an
+    /// explicit stack.
     fn finish(&mut self, section: usize) -> Result<(), UpdateError> {
         let mut stack = vec![(section, self.sections[section].to)];
         self.waiting[section] = true;
@@ -87,9 +89,9 @@ impl<'a> Order<'a> {
         Ok(())
     }
 
-    /// Appends one client's blocks (a section of the update) to the causal order, at least up to the block that
-    /// contains clock `until`. Stops early at a block whose dependency has not been appended yet, and returns that
-    /// dependency's section and clock.
+    /// Appends the blocks of one client (one section of the update) to the list of blocks in causal order. Continues at
+    /// least up to the block that contains clock `until`. Stops early at a block that depends on a block that is not in
+    /// the list yet. In that case, returns the section and clock of the missing block.
     fn advance(&mut self, section: usize, until: u64) -> Option<(usize, u64)> {
         let (mut at, end) = self.next[section];
         let mut missing = None;

@@ -1,9 +1,9 @@
 //! Tests a small update before it is stored, by applying it to a stub document.
 //!
-//! The test does not load the real document. The stub document contains exactly the elements that the update depends
-//! on. An element that the update uses as a parent is a shared type in the stub. Every other element of the stub is a
-//! deleted element. The test catches updates that yrs cannot apply or encode, whatever the document contains. Errors
-//! that depend on the real document's content appear only when that document is read.
+//! The check does not load the real document. The stub document contains exactly the elements that the update depends
+//! on. If the update uses an element as a parent, the stub holds that element as a shared type. The stub holds all
+//! other elements as deleted elements. The check catches updates that yrs cannot apply or encode in any document.
+//! Errors that depend on the real document's content appear only when that document is read.
 
 use std::borrow::Cow;
 
@@ -17,8 +17,8 @@ use crate::load::{DocumentError, Loaded};
 use crate::places::Places;
 use crate::structure::Bounds;
 
-/// Maximum size of an update that is applied to a stub document as a test. Edits typed by hand are smaller than this
-/// limit. Larger updates are whole documents or pasted text, and applying them as a test would be too slow.
+/// Maximum size of an update that is tested by applying it to a small stand-in document. Edits typed by hand are
+/// smaller than this limit. Larger updates are whole documents or pasted text, and testing them would be too slow.
 const MAX_TRIAL_BYTES: usize = 4 << 10;
 
 pub fn test_update_on_stub_document(update: &[u8], survey: &Survey, decoded: Update) -> Result<(), UpdateError> {
@@ -44,8 +44,9 @@ pub fn test_update_on_stub_document(update: &[u8], survey: &Survey, decoded: Upd
     if complete { Ok(()) } else { Err(UpdateError::Inapplicable("clocks are lost".to_owned())) }
 }
 
-/// Corrects elements of `update` whose neighbours or parent are impossible in the stub document `stage`. Returns the
-/// corrected update, or `None` if no element needs correction.
+/// Corrects the elements of `update` that name a neighbour or parent that cannot be right. `stage` is the encoded
+/// stand-in document on which `update` is tested. Returns the corrected update, or `None` if no element needs
+/// correction.
 fn placed(stage: &[u8], update: &[u8], survey: &Survey) -> Result<Option<Update>, UpdateError> {
     let mut places = Places::for_stored_document();
     places.add(stage, &super::survey(stage, Bounds::DOCUMENT)?)?;
@@ -66,11 +67,11 @@ fn expected(mut known: Clocks, survey: &Survey) -> Clocks {
     known
 }
 
-/// Builds a stub document to which the checked update can be applied as a test. The stub contains every element that
-/// the checked update depends on. Returns the stub, encoded as an update, and the stub's state vector.
+/// Builds a stub document on which the server can try out the update that it is validating. The stub contains every
+/// element that this update depends on. Returns the stub, encoded as a Yjs update, and the stub's state vector.
 ///
-/// All of the stub's elements follow each other in one root type. The highest client id comes first, which is the order
-/// in which yrs applies them.
+/// The stub's elements form one sequence in one root type. They are ordered by descending Yjs client id, because yrs
+/// applies them in that order.
 fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     let clocks = &survey.clocks;
     let mut known = Clocks::new();
@@ -95,8 +96,9 @@ fn stage(survey: &Survey) -> (Vec<u8>, Clocks) {
     (bytes, known)
 }
 
-/// Encodes one Yjs client's elements for the stub document, to which an update is applied as a test. `types` lists the
-/// clocks whose elements are encoded as nested arrays. All other elements are encoded as deleted.
+/// Encodes one Yjs client's elements of the stub document, which stands in for the real document when an update is
+/// applied as a test. The elements at the clocks in `types` are encoded as nested arrays. All other elements are
+/// encoded as deleted.
 fn section(
     bytes: &mut Vec<u8>,
     client: YjsClient,
@@ -116,7 +118,8 @@ fn section(
                 number(blocks, client.0);
                 number(blocks, clock);
             }
-            // The stub's first element has no left neighbour, so it names a parent: the root type called "".
+            // The first element of the stub document has no left neighbour, so Yjs requires it to name its parent. Use
+            // the root type with the empty name.
             None => blocks.extend([content, 1, 0]),
         }
         match content {

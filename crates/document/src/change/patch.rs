@@ -1,7 +1,7 @@
 //! Applies a JSON Patch (RFC 6902) to Yjs shared types.
 //!
-//! The first token of each path names a root type. Every root type always exists, and is initially empty. A patch can
-//! add, replace and remove a root type's content, but not the whole document.
+//! The first segment of each JSON Pointer path names a Yjs root type. A root type that was never written counts as
+//! existing and empty. A patch can add, replace and remove a root type's content, but not the whole document.
 
 mod budget;
 mod exact;
@@ -29,7 +29,7 @@ pub const MAX_PATCH_OPERATIONS: usize = 1_000;
 /// Maximum length of an array in a patch value. Inserting an element scans all earlier elements, so the time to insert
 /// an array grows quadratically with its length.
 const MAX_ARRAY_ELEMENTS: usize = 10_000;
-/// Number of array elements that count as one operation when the cost of a patch is estimated.
+/// The estimated cost of a patch is counted in operations. This many array elements count as one operation.
 const ELEMENTS_PER_OPERATION: usize = 16;
 
 /// A list of operations that are applied in order and atomically.
@@ -92,8 +92,8 @@ struct Patcher<'a, 'b> {
     /// Updates that the document was loaded from.
     stored: &'a [&'a [u8]],
     budget: Budget,
-    /// The kind (`{}`, `[]` or `""`) of each root type that the patch has used. The kind is remembered here because Yjs
-    /// cannot tell it once the root type is empty.
+    /// The kind of each root type that the patch has used: `{}` for a map, `[]` for an array and `""` for a text. The
+    /// kind is remembered here because Yjs cannot tell the kind of an empty root type.
     kinds: HashMap<String, Value>,
     /// Index of the patch operation that is being applied.
     number: usize,

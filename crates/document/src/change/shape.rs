@@ -56,7 +56,8 @@ pub fn branch(txn: &impl ReadTxn, root: &str) -> Option<BranchPtr> {
     found.1.try_branch().map(BranchPtr::from)
 }
 
-/// Converts JSON to a yrs input. Objects and arrays become shared types, so that later changes to them stay small.
+/// Converts JSON to a value that can be inserted into a yrs document. Objects and arrays become shared types, so that a
+/// later edit inside them need not replace the whole value.
 pub fn kept(value: &Value) -> In {
     match value {
         Value::Object(entries) => {
@@ -74,8 +75,8 @@ pub fn kept(value: &Value) -> In {
 pub fn copied(out: &Out, txn: &impl ReadTxn) -> In {
     match out {
         Out::YMap(map) => In::Map(map.iter(txn).map(|(key, value)| (key, copied(&value, txn))).collect::<MapPrelim>()),
-        // Iterate only over arrays that contain no text. If an array contains text, the last match arm copies it as a
-        // string.
+        // Copy an array element by element only if it contains no text. An array that contains text falls through to
+        // the last match arm, which copies it as a string.
         Out::YArray(array) if view::array_has_no_text_or_xml(array, txn) => {
             In::Array(array.iter(txn).map(|element| copied(&element, txn)).collect::<ArrayPrelim>())
         }

@@ -35,8 +35,8 @@ pub fn edit(txn: &mut TransactionMut<'_>, root: &str, edits: &[TextEdit]) -> Res
         }
         let splits_character = |at: u32| match &units {
             Some(units) => units.splits_character(at),
-            // The character boundaries of this text are unknown. Assume that every position except the start and the
-            // end splits a character.
+            // It is not known where this text's characters begin and end. To be safe, assume that every position except
+            // the start and the end lies inside a character.
             None => at > 0 && at < length,
         };
         if splits_character(at) {
@@ -101,7 +101,8 @@ impl Content {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at < bytes) as u32
     }
 
-    /// Converts a byte offset to a UTF-16 position, after any embeds at that offset.
+    /// Converts a byte offset to a UTF-16 position. If there are embeds at that offset, returns the position after
+    /// them.
     fn position_after_embeds(&self, bytes: usize) -> u32 {
         units(&self.characters[..bytes]) + self.embedded.partition_point(|at| *at <= bytes) as u32
     }

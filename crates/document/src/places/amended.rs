@@ -1,4 +1,4 @@
-//! Rewrites an update to correct the positions of some of its elements.
+//! Rewrites a Yjs update to give some of its elements other neighbours, or to replace them by garbage-collected blocks.
 
 use std::borrow::Cow;
 
@@ -9,13 +9,13 @@ use crate::deletions::write_deletions;
 use crate::state_vector::write_varint;
 use crate::structure::{Block, Id, moved};
 
-/// The correction to apply to a block.
+/// The change that a Yjs block needs so that yrs can insert it safely.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Correction {
     /// The block is unchanged.
     Stays,
     Collected,
-    /// The block gets this left neighbour and, optionally, this right neighbour.
+    /// The block's left neighbour becomes `left`, and its right neighbour becomes `right`, if any.
     Beside {
         left: Id,
         right: Option<Id>,
@@ -26,7 +26,7 @@ pub enum Correction {
 pub struct Amended {
     /// Byte ranges of blocks in the update, with their replacement bytes.
     blocks: Vec<((usize, usize), Vec<u8>)>,
-    /// Map entries to delete because a later element has the same key.
+    /// Clocks of the Yjs map entries that must be deleted, because a later entry has the same key.
     superseded: Vec<AddedClocks>,
     /// End offset of the update's last block.
     end: usize,

@@ -1,10 +1,10 @@
-//! Maps text positions to the Yjs clocks of the characters there. Works only as long as a single replica has edited the
-//! text.
+//! Maps each position in a text to the Yjs clock of the character at that position. Works only while all edits of the
+//! text come from one replica.
 //!
 //! yrs finds a position by walking the text from its start. Replaying a long edit history through yrs therefore takes
-//! quadratic time (13,000 edits per second in a text of 100,000 characters). A replica that is the only writer knows
-//! the clocks of all elements, and can find an edit's neighbours without yrs. This module encodes each edit as an
-//! update, and yrs only applies the update.
+//! quadratic time (13,000 edits per second in a text of 100,000 characters). If a replica is the only writer, it has
+//! assigned every character's clock itself. It can then look up the characters on both sides of an edit without yrs.
+//! This module encodes each edit as an update, and yrs only applies the update.
 
 use crate::state_vector::write_varint;
 
@@ -12,7 +12,7 @@ use crate::state_vector::write_varint;
 /// limit is split in half. A lookup scans the chunks linearly, and then the ranges in one chunk.
 const MAX_CHUNK_RUNS: usize = 256;
 
-/// Adjacent elements with consecutive clocks.
+/// A range of adjacent text elements whose Yjs clocks are consecutive.
 #[derive(Debug, Clone, Copy)]
 struct Run {
     clock: u64,
@@ -27,7 +27,7 @@ struct Chunk {
     len: u32,
 }
 
-/// All elements of a text in order, deleted ones too.
+/// All elements of a Yjs text in document order, including the deleted elements.
 #[derive(Debug, Default)]
 pub struct Runs {
     chunks: Vec<Chunk>,
@@ -66,7 +66,8 @@ impl Runs {
         Neighbours { left: before.map(|run| run.clock + u64::from(run.len) - 1), right }
     }
 
-    /// Deletes `len` units at position `at`, and passes each deleted clock range to the callback.
+    /// Deletes `len` UTF-16 code units at text position `at`, and passes each deleted range of Yjs clocks to the
+    /// callback.
     pub fn delete(&mut self, at: u32, len: u32, mut visit: impl FnMut(u64, u64)) {
         let (mut chunk, mut run) = if at == 0 { (0, 0) } else { self.split_range_at_text_position(at) };
         let mut left = len;
@@ -94,9 +95,9 @@ impl Runs {
         self.halve(chunk);
     }
 
-    /// Splits the range of elements that contains text position `at`, so that a range ends at `at`. `at` counts UTF-16
-    /// code units and is at least 1. Returns the chunk index and the index within that chunk of the range after the
-    /// split.
+    /// Splits the range of consecutive Yjs clocks that contains text position `at`, so that a range ends at `at`. `at`
+    /// counts UTF-16 code units and is at least 1. Returns the location of the range after the split: its chunk's
+    /// index, and its index within that chunk.
     fn split_range_at_text_position(&mut self, at: u32) -> (usize, usize) {
         let mut left = at;
         let mut chunk = 0;
@@ -156,7 +157,8 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Starts an update of `client` for the root text `root`. `first` is the clock of the first element inserted.
+    /// Starts an update in which the Yjs client `client` edits the top-level text named `root`. `first` is the clock of
+    /// the first element inserted.
     pub fn new(client: u64, root: &'a str, first: u64) -> Self {
         Self { client, root, first, blocks: Vec::new(), count: 0, deleted: Vec::new() }
     }

@@ -1,4 +1,4 @@
-//! Matches the characters of a document's present and earlier state by their Yjs ids.
+//! Matches the characters in a document's present state with those in an earlier state, by their Yjs ids.
 //!
 //! An editor's undo stack refers to characters by Yjs id. A diff by content might delete and reinsert an unchanged word
 //! because the word next to it changed. The reinserted word would have new ids, so its author could no longer undo
@@ -9,13 +9,13 @@ use std::collections::HashMap;
 use yrs::block::ID;
 use yrs::{Any, Out, ReadTxn, Snapshot, Text, TextRef, TransactionMut};
 
-/// Maximum number of steps that one restore spends on matching characters by Yjs id. The matching is expensive because
-/// yrs scans the whole delete set for each text. Once the limit is reached, the remaining texts are compared by content
-/// only.
+/// Maximum number of steps that one restore spends on matching the current and the earlier characters of texts by their
+/// Yjs ids. The matching is expensive because yrs scans the whole delete set for each text. Once the limit is reached,
+/// the remaining texts are compared by content only.
 const MAX_STEPS: usize = 1 << 22;
 
-/// Yjs snapshots of the document's current state and of the earlier state to restore. Both are taken before the restore
-/// begins.
+/// Two Yjs snapshots, used to match characters by their Yjs ids: one of the document's current state, and one of the
+/// earlier state to restore. Both are taken before the restore begins.
 pub struct Identities {
     present: Snapshot,
     past: Snapshot,

@@ -18,7 +18,7 @@ struct Elements {
     pieces: Vec<Diff<YChange>>,
     /// A number that identifies each character or embed for diffing. A character's number is its code point.
     names: Vec<u32>,
-    /// For each entry of `pieces`, the index in `names` at which its elements end.
+    /// For each entry of `pieces`, the index in `names` just past that piece's last character or embed.
     ends: Vec<usize>,
 }
 
@@ -35,7 +35,8 @@ impl Elements {
         Elements { pieces, names, ends }
     }
 
-    /// Returns the entry of `pieces` that contains element `at`, and the element index at which that entry ends.
+    /// Returns the piece of text that contains the element with index `at`, and the index just after that piece's last
+    /// element.
     fn piece(&self, at: usize) -> (&Diff<YChange>, usize) {
         let index = self.ends.partition_point(|end| *end <= at);
         (&self.pieces[index], self.ends[index])
@@ -94,7 +95,7 @@ impl Restorer<'_, '_, '_> {
         (old, Elements::of(wanted, &mut embedded, self.past))
     }
 
-    /// Restores the content of embedded types that exist in both states.
+    /// Restores the content of the Yjs types that are embedded in both the current text and the text to restore.
     fn restore_matched_embeds(&mut self, old: &Elements, new: &Elements, (left, right): (usize, usize), end: usize) {
         let names = old.names[left..end].iter().enumerate();
         for (at, _) in names.filter(|(_, name)| **name >= FIRST_EMBEDDED) {
@@ -138,7 +139,7 @@ fn reformats(old: &Elements, new: &Elements) -> Vec<(u32, u32, Attrs)> {
     changes
 }
 
-/// Returns the attribute changes that turn `found` into `wanted`.
+/// Returns the formatting changes that turn the text attributes `found` into the attributes `wanted`.
 fn reformat(found: Option<&Attrs>, wanted: Option<&Attrs>) -> Attrs {
     let none = Attrs::new();
     let (found, wanted) = (found.unwrap_or(&none), wanted.unwrap_or(&none));

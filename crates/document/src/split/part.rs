@@ -17,19 +17,19 @@ const MAX_CLIENTS_PER_BLOCK: usize = 3;
 /// Size limits for the parts into which a large update is split.
 #[derive(Debug, Clone, Copy)]
 pub struct Sizes {
-    /// Maximum size in bytes of a part with more than one element.
+    /// Normal size limit of a part, in bytes. Only a part that holds a single Yjs element may exceed it.
     pub usual: usize,
     /// Maximum size in bytes of any part.
     pub largest: usize,
 }
 
-/// Elements that are too large for any part.
+/// Yjs elements that are too large to fit into any of the parts into which an update is split.
 #[derive(Debug)]
 pub struct OversizedElements<'a> {
     pub clocks: AddedClocks,
     /// The first bytes of the oversized content, used to guess the kind of content for the report.
     pub content: &'a [u8],
-    /// Size that a part would need to hold the content.
+    /// Size of the smallest update that could hold the oversized content.
     pub bytes: usize,
 }
 
@@ -47,7 +47,8 @@ impl<'a> Parts<'a> {
         Self { update, sizes, full: Vec::new(), open: Part::default(), too_large: Vec::new() }
     }
 
-    /// Takes the list of elements omitted so far, in block order.
+    /// Removes and returns the list of elements that were omitted so far because they are too large. The list is in the
+    /// order of their blocks.
     pub fn take_oversized_elements(&mut self) -> Vec<OversizedElements<'a>> {
         std::mem::take(&mut self.too_large)
     }
@@ -68,8 +69,9 @@ impl<'a> Parts<'a> {
         Ok(())
     }
 
-    /// Splits a block across several parts. Later blocks can still be added to the last of these parts. An element too
-    /// large for any part is replaced by a deleted element, so that dependent blocks can still be applied.
+    /// Splits a block across several parts of the update. The last of these parts stays open for the blocks that
+    /// follow. If a single element of the block is too large for any part, a deleted element takes its place. Blocks
+    /// that refer to that element can then still be applied.
     fn cut(&mut self, block: &Block) -> Result<(), UpdateError> {
         let mut rest = Rest::new(self.update, block)?;
         while !rest.is_empty() {
@@ -94,7 +96,8 @@ impl<'a> Parts<'a> {
         Ok(())
     }
 
-    /// Adds a deleted range. Call this after all blocks are added, with the ranges grouped by client.
+    /// Adds a range of deleted clocks to the current part, or to a new part if the current one is full. Call this only
+    /// after all blocks are added. Pass the ranges of each Yjs client one after another.
     pub fn delete(&mut self, range: &AddedClocks) -> Result<(), UpdateError> {
         if self.open.size_after_adding_deleted_range(range) > self.sizes.usual
             || !self.open.can_refer_to_more_clients(1)
@@ -134,14 +137,14 @@ struct Part {
     bytes: usize,
 }
 
-/// Blocks of one client.
+/// The encoded blocks of one Yjs client within one part of a split update.
 struct Section {
     from: u64,
     count: u64,
     blocks: Vec<u8>,
 }
 
-/// Deleted ranges of one client.
+/// The encoded clock ranges of one Yjs client in an update's delete set.
 struct Deleted {
     client: YjsClient,
     count: u64,
@@ -149,7 +152,7 @@ struct Deleted {
 }
 
 impl Part {
-    /// Returns the size that the part would have after adding a block of `bytes` bytes.
+    /// Returns the encoded size that this part of a split update would have after adding a block of `bytes` bytes.
     fn size_after_adding_block(&self, at: Id, bytes: usize) -> usize {
         let (sections, grown) = match self.sections.get(&at.client) {
             Some(section) => (self.sections.len(), growth(section.count)),
@@ -167,7 +170,8 @@ impl Part {
         self.bytes + grown + bytes + varint_encoded_len(self.sections.len() as u64) + varint_encoded_len(clients as u64)
     }
 
-    /// True if this part can refer to `clients` more Yjs clients without exceeding `MAX_UPDATE_CLIENTS`.
+    /// True if this part of the split update stays within `MAX_UPDATE_CLIENTS` after it refers to `clients` additional
+    /// Yjs clients.
     fn can_refer_to_more_clients(&self, clients: usize) -> bool {
         self.sections.len() + self.named.len() + clients <= MAX_UPDATE_CLIENTS
     }
@@ -204,7 +208,7 @@ impl Part {
         self.bytes += deleted.ranges.len() - before;
     }
 
-    /// Encodes the part, highest client id first, as Yjs does.
+    /// Encodes the part as a Yjs update. Like Yjs, writes the blocks of the highest client id first.
     fn encode(self) -> Bytes {
         let mut update = Vec::with_capacity(self.bytes + 6);
         write_varint(&mut update, self.sections.len() as u64);

@@ -18,7 +18,7 @@ const SUBDOCUMENT: u8 = 9;
 
 /// The result of parsing a block's content.
 pub struct Read {
-    /// Number of clocks: one per element, or one per UTF-16 code unit for a string.
+    /// Number of Yjs clock values that the content occupies: one per element, or one per UTF-16 code unit for a string.
     pub len: u64,
     pub content: Content,
     /// The reason, if any, why this well-formed content must not be stored.
@@ -115,9 +115,9 @@ const MAP: u8 = 118;
 const ARRAY: u8 = 117;
 const BUFFER: u8 = 116;
 
-/// Number of levels beyond the nesting limit that the parser still reads. A value beyond the nesting limit cannot be
-/// stored. The parser still looks for the end of the value, so that the rest of the update can be kept. No real value
-/// comes near this number of levels.
+/// Number of nesting levels that the parser reads beyond the deepest level that can be stored. A value that is nested
+/// too deeply is not stored, but the parser must find its end to keep the rest of the update. No real value comes near
+/// this number of levels.
 const MAX_READ_NESTING: usize = 1 << 14;
 
 /// An array or map that is being read.
@@ -127,7 +127,8 @@ struct Open {
     keyed: bool,
 }
 
-/// Parses one value, including nested values. Returns `Some` if it is nested too deeply to be stored.
+/// Parses one value, including nested values. Returns `Ok(Some(error))` if the value can be parsed but is nested too
+/// deeply to be stored.
 pub fn value(cursor: &mut Cursor<'_>) -> Result<Option<UpdateError>, UpdateError> {
     match read_scalar_or_container_header(cursor)? {
         None => Ok(None),
@@ -144,7 +145,7 @@ fn inside(cursor: &mut Cursor<'_>, outermost: Open) -> Result<Option<UpdateError
     let mut deeper: Vec<Open> = Vec::new();
     let mut flaw = None;
     loop {
-        // Find the innermost container that still expects a value.
+        // Find the innermost open array or map that still expects a value.
         loop {
             let inner = match deeper.last_mut() {
                 Some(inner) => inner,

@@ -46,7 +46,8 @@ impl<'a> Cursor<'a> {
         Ok(taken)
     }
 
-    /// Reads a varint of at most 53 bits in its shortest encoding. yrs wraps longer numbers, and Yjs rejects them.
+    /// Reads a varint. Fails unless the number has at most 53 bits and uses its shortest encoding. A larger number
+    /// would silently overflow in yrs, and Yjs would reject it.
     #[inline]
     pub fn number(&mut self) -> Result<u64, UpdateError> {
         let mut number = 0;

@@ -1,8 +1,9 @@
 //! Splits a block between two elements, as Yjs does. The second block's left neighbour is the last element of the first
 //! block. The second block keeps the original right neighbour, and inherits its parent and map key from its neighbours.
 //!
-//! If the split block is a map entry, applying the second block overwrites the first. No live value is lost: a block
-//! has several elements under one key only if they are overwritten values, which are all deleted.
+//! If the block is stored under a map key, the second block overwrites the first when it is applied. This loses no
+//! current value. A block under a map key has several elements only if all of them are old values, which are already
+//! deleted.
 
 use conclave_types::AddedClocks;
 
@@ -25,11 +26,11 @@ pub struct Rest<'a> {
     clock: u64,
 }
 
-/// The result of taking a piece from a block.
+/// The result of cutting the next piece off a Yjs block that is being split.
 pub enum Taken {
-    /// The piece, encoded as a complete block.
+    /// The part that was cut from the block, encoded as a complete block of its own.
     Piece(Vec<u8>),
-    /// Not even the first element fits. It needs `bytes` bytes.
+    /// Not even the block's first element fits into the piece. That element needs `bytes` bytes.
     NoRoom { bytes: usize },
 }
 
@@ -102,9 +103,9 @@ impl<'a> Rest<'a> {
         piece
     }
 
-    /// Replaces the first remaining element with a deleted element that has the same clocks. If the block header does
-    /// not fit in `room` bytes, instead replaces all remaining elements with a garbage-collected block, which needs no
-    /// position header.
+    /// Replaces the first remaining element of the Yjs block with a deleted element that has the same clocks. The
+    /// replacement needs a header that gives its position in the document. If that header does not fit in `room` bytes,
+    /// replaces all remaining elements with a garbage-collected block, which has no position.
     pub fn replace_first_with_placeholder(&mut self, room: usize) -> Result<LeftOut, UpdateError> {
         let Id { client, clock: from } = self.begin();
         let mut placeholder = std::mem::take(&mut self.head);
@@ -122,7 +123,7 @@ impl<'a> Rest<'a> {
         Ok(LeftOut { clocks: AddedClocks { client, from, to: self.clock }, placeholder })
     }
 
-    /// Returns the bytes of the elements that have not been taken from the block yet.
+    /// Returns the encoded bytes of the block's remaining elements, which `take` has not removed yet.
     pub fn first(&self) -> &'a [u8] {
         match &self.elements {
             Elements::Text(text) => text.as_bytes(),
@@ -130,7 +131,8 @@ impl<'a> Rest<'a> {
         }
     }
 
-    /// Builds the block header for the remaining elements. Their left neighbour is the last element that was split off.
+    /// Builds the header for the rest of the block, after its first elements were split off. The header names the last
+    /// split-off element as the left neighbour.
     fn continued(&self) -> Vec<u8> {
         let mut head = vec![(self.info & (CONTENT_BITS | HAS_KEY | HAS_RIGHT)) | HAS_LEFT];
         let left = Id { clock: self.clock - 1, ..self.begin() };
@@ -145,7 +147,8 @@ impl<'a> Rest<'a> {
 
 /// Consecutive elements taken from a block.
 struct Run<'a> {
-    /// The length prefix of splittable content: the number of text bytes or of values.
+    /// Length prefix to encode before the content: the number of text bytes or of values. `None` for content that
+    /// cannot be split.
     count: Option<u64>,
     clocks: u64,
     bytes: &'a [u8],
@@ -161,8 +164,8 @@ impl<'a> Elements<'a> {
         }
     }
 
-    /// Takes the leading values up to the first value that is nested too deeply to be stored. Returns `None` if the
-    /// content is not a list of values, because other content is accepted or rejected as a whole.
+    /// Removes and returns the values before the first value that is nested too deeply to be stored. Returns `None` if
+    /// the block's content is not a list of values, because other content is accepted or rejected as a whole.
     fn take_valid(&mut self) -> Result<Option<Run<'a>>, UpdateError> {
         let Self::Values { left, bytes } = self else { return Ok(None) };
         let mut cursor = Cursor::new(bytes);
@@ -173,7 +176,7 @@ impl<'a> Elements<'a> {
         Ok(take_first_values(left, bytes, count, end))
     }
 
-    /// Skips the first element and returns its number of clocks.
+    /// Skips the first element and returns the number of Yjs clock values that it occupies.
     fn skip_first_element(&mut self) -> Result<u64, UpdateError> {
         match self {
             Self::Text(text) => {
@@ -234,7 +237,8 @@ fn take_values_that_fit<'a>(left: &mut u64, bytes: &mut &'a [u8], room: usize) -
     Ok(take_first_values(left, bytes, count, end))
 }
 
-/// Takes the first `count` values, which end at byte offset `end`.
+/// Removes the first `count` values from `bytes` and returns them. `end` is the byte offset at which the last of these
+/// values ends.
 fn take_first_values<'a>(left: &mut u64, bytes: &mut &'a [u8], count: u64, end: usize) -> Option<Run<'a>> {
     if count == 0 {
         return None;

@@ -7,7 +7,8 @@ use serde_json::{Number, Value};
 use yrs::Any;
 use yrs::any::Number as Kept;
 
-/// Whole numbers below 2^64 are printed as integers. Clients cannot parse larger numbers as integers anyway.
+/// Exclusive upper bound (2^64) for whole numbers that are printed as integers. Clients could not parse a larger number
+/// as an integer anyway.
 const END_OF_INTEGERS: f64 = (1_u128 << 64) as f64;
 
 /// Converts a Yjs number to JSON. A non-finite number becomes null.

@@ -1,5 +1,5 @@
-//! Tests that `accept` omits only the content that is too large or invalid, and that the editor's document matches the
-//! room's afterwards.
+//! Tests that `accept` omits only those parts of an editor's update that are too large or invalid. Also tests that the
+//! editor's copy of the document matches the room's copy afterwards.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -26,13 +26,14 @@ fn push(server: &mut Server, parts: &[Bytes], max_bytes: usize) {
     }
 }
 
-/// Returns the document's JSON, excluding pending updates.
+/// Returns the document's JSON, without the updates that still wait for missing dependencies.
 fn shown(author: &Author) -> serde_json::Value {
     let all = author.doc.transact().encode_diff_v1(&StateVector::default());
     to_json(Some(&all), &[]).expect("shows")
 }
 
-/// Simulates a Yjs editor, which keeps updates with missing dependencies pending and includes them in its replies.
+/// A simulated Yjs editor. Like a real editor, it keeps aside any update whose dependencies it lacks, and includes such
+/// updates when it answers a sync request.
 struct Editor {
     author: Author,
     pending: Vec<Bytes>,
@@ -66,11 +67,12 @@ impl Editor {
     }
 }
 
-/// Applies `accepted.repair` to the editor's document, and asserts that the document then matches the room's.
+/// Applies `accepted.repair`, the update that deletes the elements that the server omitted, to the editor's document.
+/// Asserts that the editor's document then matches the room's.
 fn assert_editor_matches_room_after_repair(author: &Author, accepted: &Accepted, server: &Server) {
-    // The simulated editor holds back a whole update if a dependency is missing, whereas Yjs applies as much as it can.
-    // The room may thus have accepted blocks that the editor has not applied. Apply the accepted parts to the editor,
-    // so that both have the same blocks.
+    // If one dependency is missing, the simulated editor applies nothing of an update, whereas Yjs applies as much as
+    // it can. The room may thus have accepted blocks that the editor has not applied. Apply the accepted parts to the
+    // editor, so that the editor and the room have the same blocks.
     accepted.parts.iter().for_each(|part| author.apply(part));
     accepted.repair.iter().for_each(|repair| author.apply(repair));
     let room = Author::new(5, GcMode::KeepsSubdocuments);
@@ -123,7 +125,8 @@ fn paste(author: &Author, random: &mut Random, bytes: u32) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// The generated editors paste oversized values, miss some updates, and have content from many Yjs clients.
+    /// The randomly generated editors paste oversized values and miss some updates. Their documents have content from
+    /// many Yjs clients.
     #[test]
     fn editor_matches_the_room_after_deleting_the_elements_that_the_room_omitted(
         seed in any::<u64>(), gc_mode in gc_mode(), known in 0_usize..40, lost in 0_u32..4, max in 200_usize..4_000,
@@ -133,7 +136,7 @@ proptest! {
         let mut editor = Editor::new(gc_mode);
         let known = known.min(server.log.len());
         server.log[..known].iter().for_each(|update| editor.hear(update));
-        // The editor misses some of the later updates.
+        // Deliver the remaining updates to the editor, dropping each with a probability of `lost` in 8.
         for update in &server.log[known..] {
             if lost == 0 || random.below(8) >= lost {
                 editor.hear(update);
@@ -151,8 +154,8 @@ proptest! {
         prop_assert_eq!(accepted.repair.is_some(), !accepted.left_out.is_empty());
         prop_assert_eq!(accepted.missing.is_empty(), editor.pending.is_empty(), "{:?}", accepted.missing);
 
-        // The editor and the room now receive the other clients' updates that they were missing. The editor then sends
-        // the blocks that `accept` held back.
+        // Deliver the other clients' updates that were missing so far, both to the editor and to the room. The editor
+        // then resends the Yjs blocks that `accept` held back because they depend on those updates.
         for update in &server.log[known..] {
             editor.hear(update);
             let clocks = validate(update).expect("valid");
@@ -229,8 +232,8 @@ fn unsupported_content_is_omitted_and_the_rest_of_the_update_is_accepted() {
     assert!(accept(&section(&[block], &[0]), None, usize::MAX).is_err(), "{name}");
 }
 
-/// `accept` reports the root type's name with each omitted element. Without truncation, one client message could make
-/// the server repeat a name of a million bytes a million times.
+/// `accept` describes each element that it omits from an update, and each description names the element's root type.
+/// Without truncation, one client message could make the server repeat a name of a million bytes a million times.
 #[test]
 fn long_root_type_name_is_truncated_in_the_description_of_omitted_elements() {
     let mut block = vec![2, 1];
@@ -249,8 +252,8 @@ fn too_deeply_nested_value_is_omitted_and_the_rest_of_its_block_is_kept() {
     let deep = [&[117_u8, 1].repeat(65)[..], &[126]].concat();
     let block = [&[8, 1, 1, b't', 3][..], &[119, 1, b'a'], &deep[..], &[119, 1, b'c']].concat();
     let update = section(&[&block], &[0]);
-    // Run the test twice: the server's document lacks the first value, or already has it. The server may have received
-    // that value after sending its state vector to the editor.
+    // Run the test twice: the server's document either lacks the block's first value, or already has it. An editor
+    // resends a known value if the server received that value only after sending its state vector to the editor.
     for known in [0, 1] {
         let clocks = Clocks::from([(YjsClient(1), known)]);
         let accepted = accept(&update, Some(&clocks), usize::MAX).expect("can be read");
@@ -296,7 +299,8 @@ fn update_with_many_clock_gaps_is_not_processed_in_quadratic_time() {
 #[test]
 fn accept_holds_back_blocks_after_a_clock_gap_and_reports_the_missing_clock() {
     let [a, c, d] = [&[4, 1, 1, b't', 1, b'a'][..], &[0x84, 1, 2, 1, b'c'], &[0x84, 9, 0, 1, b'd']];
-    // Client 1 has a clock gap. Client 9 depends on a block after the gap, and client 5 depends on client 9.
+    // The blocks of Yjs client 1 skip some clock values. Client 9 depends on a block of client 1 after this gap, and
+    // client 5 depends on client 9.
     let five = [&[2, 5, 0, 4, 1, 1, b't', 1, b'e'], d].concat();
     let nine = [&[1, 9, 0][..], &[0x84, 1, 3, 1, b'd']].concat();
     let one = [&[3, 1, 0][..], a, &[10, 2], c].concat();

@@ -150,7 +150,7 @@ fn update_over_the_byte_limit_or_the_yjs_client_limit_is_rejected() {
     assert_eq!(validate(&sections(10_001)), Err(UpdateError::TooManyClients { limit: 10_000 }));
 }
 
-/// Two clients whose blocks depend on each other in a cycle.
+/// Uses an update in which the blocks of two Yjs clients depend on each other in a cycle.
 #[test]
 fn update_with_cyclic_dependencies_is_rejected() {
     let update = |left_of_two: u8| {

@@ -30,10 +30,10 @@ impl Random {
 /// The garbage collection setting of an author's yrs document.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GcMode {
-    /// Deleted content is collected, as by default.
+    /// Deleted content is garbage-collected, which is the default in yrs.
     Collects,
-    /// Garbage collection is off, so that subdocuments can be deleted safely. With garbage collection, yrs frees a
-    /// deleted subdocument that is still referenced.
+    /// Garbage collection is off, so that subdocuments can be deleted safely. With garbage collection on, yrs would
+    /// free a deleted subdocument while references to it still exist.
     KeepsSubdocuments,
 }
 
@@ -119,9 +119,9 @@ fn edit_text(txn: &mut TransactionMut<'_>, random: &mut Random) {
             text.format(txn, at, 1 + random.below(len - at), bold);
         }
         3 => drop(text.insert_embed(txn, at, Any::from_json(r#"{"image":[1,2,{"x":"y\"["}]}"#).expect("json"))),
-        // Insert non-ASCII text, but no UTF-16 surrogate pairs. A later random edit could fall inside a pair. yrs would
-        // split the pair in the author's own document, even if the update sent to other authors does not record the
-        // split.
+        // Insert non-ASCII text, but no UTF-16 surrogate pairs, because a later random edit could fall inside a pair.
+        // yrs would then split the pair in this author's copy. The update for the other authors might not record the
+        // split, and the copies would differ.
         4 => text.insert(txn, at, "日本é"),
         _ => text.insert(txn, at, ["a", "bc", "hello world"][random.below(3) as usize]),
     }
@@ -216,8 +216,8 @@ impl Server {
     }
 }
 
-/// Simulates authors that edit concurrently and receive each other's updates with a delay. Returns the server with all
-/// updates, and the authors after each has applied all updates.
+/// Simulates authors that edit concurrently and receive each other's updates with a delay. Returns the server and the
+/// authors, after all of them have applied all updates.
 pub fn session(seed: u64, gc_mode: GcMode, edits: usize) -> (Server, Vec<Author>) {
     let mut random = Random::new(seed);
     let mut server = Server::default();

@@ -426,7 +426,8 @@ proptest! {
         }
     }
 
-    /// Compares a whole patch with `json_patch`. The patch may empty the root type and then fill it again.
+    /// Applies a patch with several operations, and compares the result with that of the `json_patch` crate. The patch
+    /// may empty the root type and then fill it again.
     #[test]
     fn patch_that_empties_a_root_type_matches_the_json_patch_library(start in container(), steps in proptest::collection::vec(step(), 1..6)) {
         let whole = [vec![json!({"op": "add", "path": "/r", "value": start})], steps].concat();

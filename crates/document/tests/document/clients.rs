@@ -6,8 +6,8 @@ use conclave_types::{Clocks, YjsClient};
 
 use crate::nesting::{number, on_a_small_stack};
 
-/// Appends the blocks of Yjs client `client` to an update. The client inserts one letter after the letter of client
-/// `client - 1`.
+/// Appends the blocks of Yjs client `client` to an update. The blocks insert one letter, directly after the letter that
+/// client `client - 1` inserted.
 pub fn section(client: u64, update: &mut Vec<u8>) {
     update.push(1);
     number(client, update);
@@ -29,8 +29,8 @@ fn one(client: u64) -> Bytes {
 }
 
 /// Each Yjs client's block depends on the block of the client with the next lower id. yrs starts with the highest id,
-/// and has to postpone every block until it reaches the lowest id. yrs then recurses once for each client whose blocks
-/// are used up, which could overflow the stack.
+/// and has to postpone every block until it reaches the lowest id. While it applies the postponed blocks, yrs recurses
+/// one level deeper for each client, which could overflow the stack.
 #[test]
 fn long_dependency_chain_of_clients_does_not_overflow_the_stack() {
     const CLIENTS: u64 = 10_000;

@@ -17,7 +17,7 @@ fn change(at: u32, deleted: &str, inserted: &str) -> TextChange {
     TextChange { at, deleted: deleted.to_owned(), inserted: inserted.to_owned() }
 }
 
-/// Returns the JSON of the non-empty root types.
+/// Returns the JSON of the document that `updates` build, without its empty root types.
 fn held(updates: &[Bytes]) -> Value {
     let mut json = to_json(None, updates).unwrap();
     let is_nothing = |value: &Value| ["\"\"", "[]", "{}"].contains(&value.to_string().as_str());
@@ -25,7 +25,8 @@ fn held(updates: &[Bytes]) -> Value {
     json
 }
 
-/// Applies a comparison as a client would: first the text changes at their UTF-16 positions, then the patch.
+/// Applies the differences in `comparison` to a document's JSON, as a client would. Applies the text changes at their
+/// UTF-16 positions first, and then the JSON Patch.
 fn follow(mut json: Value, comparison: &Comparison) -> Value {
     for (root, changes) in &comparison.texts {
         let mut text: Vec<u16> = json[root].as_str().unwrap_or_default().encode_utf16().collect();

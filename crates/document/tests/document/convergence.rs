@@ -55,7 +55,7 @@ proptest! {
         copy.apply(&whole);
         prop_assert_eq!(copy.clocks(), server.clocks.clone());
         prop_assert_eq!(deleted(&copy), deleted(&authors[0]));
-        // The compacted document can still be edited.
+        // Check that a client that loaded the compacted document can still edit it.
         let update = copy.edit(&mut Random::new(seed));
         authors[0].apply(&update);
         prop_assert_eq!(shown(&copy), shown(&authors[0]));
@@ -110,7 +110,8 @@ proptest! {
             other.apply(update).expect("applies");
         }
         prop_assert_eq!(&other.text("text"), &text);
-        // Check that `replica` can still apply and make edits after a second client has edited the document.
+        // Let a second client edit the document. Check that `replica` can apply that edit, and can still make edits of
+        // its own.
         let elsewhere = other.insert("text", 0, "other ").expect("inserts");
         replica.apply(&elsewhere).expect("applies");
         other.apply(&replica.insert("text", 6, "own ").expect("inserts")).expect("applies");

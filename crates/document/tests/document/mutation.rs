@@ -58,9 +58,9 @@ proptest! {
                     prop_assert!(!replica.has_updates_awaiting_dependencies());
                     prop_assert_eq!(replica.clocks(), known);
                 }
-                // The corrupted update may name a right neighbour that really lies to the left of the new element.
-                // Validation sees only the update, and cannot detect the wrong order. Compaction detects the wrong
-                // order and fails, so the server keeps the document as it was.
+                // The corrupted update may name, as a new element's right neighbour, an element that really lies to its
+                // left. Validation sees only the update and not the document, so it cannot detect this. Compaction does
+                // detect it and fails, so the server keeps the document as it was.
                 Err(CompactionError::Different) => {}
                 Err(error) => prop_assert!(false, "seed {seed}: {error:?} of {tampered:?} made of {valid:?}"),
             }

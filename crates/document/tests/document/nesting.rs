@@ -56,8 +56,8 @@ pub fn on_a_small_stack(test: impl FnOnce() + Send + 'static) {
 #[test]
 fn document_nested_100_000_deep_is_read_up_to_the_nesting_limit() {
     on_a_small_stack(|| {
-        // The JSON is two levels deeper than `MAX_NESTED_TYPES`. The root type adds one level. A type at the maximum
-        // depth may still have a child, which adds the second level.
+        // The JSON is two levels deeper than `MAX_NESTED_TYPES`. One extra level is the root type. The other is the
+        // child that a type at the maximum depth may still have.
         const DEEPEST: usize = MAX_NESTED_TYPES + 2;
         let tail: Vec<Bytes> = (0..100_000).map(|clock| nested(clock, 1)).collect();
         let clocks = Clocks::from([(CLIENT, 100_000)]);

@@ -53,8 +53,8 @@ fn element_between_a_list_item_and_a_map_entry_joins_the_list() {
     let between = adding(3, &[&[TEXT | BEHIND | BEFORE, 1, 1, 1, 2, 1, b'x']]);
     let mut tail = vec![map(), between];
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": "v" }] }));
-    // Delete the map. Regression test: the misplaced element used to make yrs detach the value "v" from its key, so
-    // deleting the map did not delete "v".
+    // Delete the map, which must delete its value "v" too. This is a regression test: the element `between` used to
+    // make yrs detach "v" from its key, so "v" was not deleted.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 4), json!({ "l": [] }));
     tail.push(adding(4, &[&[TEXT | BEHIND, 1, 2, 1, b'y']]));
@@ -69,7 +69,8 @@ fn element_with_neighbours_in_two_types_belongs_to_the_left_type() {
     let tail = [adding(0, &arrays), adding(2, &elements), adding(4, &[&between]), deleting(1, 1)];
     assert_eq!(shown(&tail[..3], 5), json!({ "l": [[true, null], [false]] }));
     assert_eq!(shown(&tail, 5), json!({ "l": [[true, null]] }));
-    // The JSON is the same if the new element arrives only after its right neighbour was garbage-collected.
+    // The JSON must be the same if compaction has garbage-collected the new element's right neighbour before the
+    // element arrives.
     let clocks = Clocks::from([(YjsClient(1), 4)]);
     let base = compact(None, &[&tail[..2], &tail[3..]].concat(), &clocks).expect("compacts");
     assert_eq!(to_json(Some(&base), &tail[2..3]), Ok(json!({ "l": [[true, null]] })));
@@ -92,14 +93,14 @@ fn update_with_several_values_for_one_map_key_keeps_the_last_value() {
     assert_eq!(shown(&tail, 4), json!({ "l": [{ "k": null }] }));
     tail.push(adding(4, &[&beside]));
     shown(&tail, 5);
-    // Delete the map. Regression test: yrs used to delete only the last value of the key, and left the key's earlier
-    // values without a parent.
+    // Delete the map. This is a regression test: yrs used to delete only the newest value of each map key, and left the
+    // key's overwritten values without a parent.
     tail.push(deleting(0, 1));
     assert_eq!(shown(&tail, 5), json!({ "l": [] }));
 }
 
-/// The second update puts two values under one map key, so Conclave rewrites the update before applying it. The second
-/// update also repeats the letter "a" that the first update inserted.
+/// The second update contains two values for one map key in a single block, so Conclave rewrites the update before
+/// applying it. The second update also repeats the letter "a" that the first update inserted.
 #[test]
 fn update_that_must_be_rewritten_is_applied_even_if_it_repeats_stored_elements() {
     let known = [1, 2, 0, TEXT, 1, 1, b't', 1, b'a'];
@@ -123,7 +124,8 @@ fn block_that_reuses_known_ids_adds_its_new_elements_after_the_known_ones() {
     replica.apply(&adding(1, &[&elsewhere])).expect("applies");
     let all = replica.diff(&Clocks::new()).expect("encodes");
     assert_eq!(replica.clocks(), Clocks::from([(YjsClient(1), 4)]));
-    // Only the letter "g" has a new id. It follows the old value "v" of the key `k`, and so becomes the key's value.
+    // Of the letters "efg", only "g" has an id that the document did not know. Yjs places "g" after "v", the old value
+    // of the map key `k`. The last element under a key is the key's value, so "g" replaces "v".
     assert_eq!(to_json(Some(&all), &[]), Ok(json!({ "l": [{ "k": "g" }] })));
 }
 

@@ -22,7 +22,8 @@ fn reads(updates: &[Bytes]) -> String {
     updates.iter().for_each(|update| author.apply(update));
     let txn = author.doc.transact();
     let text = txn.get_text("text").map(|text| text.diff(&txn, YChange::identity)).unwrap_or_default();
-    // Merge adjacent pieces with equal formatting, because their boundaries do not matter.
+    // Merge adjacent pieces of text with equal formatting. The comparison must not depend on where yrs has split the
+    // text.
     let mut pieces: Vec<(String, String)> = Vec::new();
     for piece in text {
         let formats: BTreeMap<_, _> = piece.attributes.iter().flat_map(|attrs| attrs.iter()).collect();
@@ -33,8 +34,8 @@ fn reads(updates: &[Bytes]) -> String {
         }
     }
     let mut json = to_json(None, updates).unwrap();
-    // Ignore empty root types. Yjs stores nothing for them, so two equal documents may differ in whether they list an
-    // empty root, and as which type.
+    // Ignore empty root types. Yjs stores nothing for an empty root. Two equal documents may therefore differ in
+    // whether their JSON lists that root, and in which type it has there.
     let is_nothing = |value: &serde_json::Value| ["\"\"", "[]", "{}"].contains(&value.to_string().as_str());
     json.as_object_mut().unwrap().retain(|_, value| !is_nothing(value));
     format!("{json} {pieces:?}")
@@ -106,8 +107,8 @@ fn restore_keeps_the_ids_of_unchanged_characters() {
     log.push(ada.insert("text", 3, "ef").unwrap());
     let update = restore(whole(&log), whole(&past), RESTORER).unwrap().unwrap();
     assert_eq!(to_json(None, &[log.clone(), vec![update.clone()]].concat()).unwrap()["text"], "abc🌍");
-    // Before she receives the restore, Ada deletes "c🌍". Her deletion works only if the restore kept the ids of these
-    // characters.
+    // Ada deletes "c🌍" before she receives the update that restores the old version. Her deletion takes effect only if
+    // that update kept the Yjs ids of these characters.
     log.push(ada.delete("text", 0, 3).unwrap());
     log.push(update);
     assert_eq!(to_json(None, &log).unwrap()["text"], "ab");

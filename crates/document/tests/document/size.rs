@@ -12,11 +12,11 @@ use yrs::{Text, Transact};
 
 use crate::author::{Author, GcMode, session};
 
-/// Number of updates that the test merges in each compaction. A host merges at least this many into the document's
-/// previous snapshot.
+/// Number of updates that the test merges into the document's previous snapshot in each compaction.
 const TAIL: usize = 16 << 10;
 
-/// Returns a recorded single-author trace if `CONCLAVE_TRACES` is set, otherwise random edits by four authors.
+/// Returns the updates of an editing session, and one of its authors. If `CONCLAVE_TRACES` is set, the session is a
+/// recorded trace of a single author. Otherwise it consists of random edits by four authors.
 fn written() -> (Vec<Bytes>, Author) {
     match std::env::var_os("CONCLAVE_TRACES") {
         Some(folder) => recorded(&Path::new(&folder).join("automerge-paper.json.gz")),

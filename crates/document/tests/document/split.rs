@@ -16,7 +16,8 @@ use crate::nesting::number;
 /// fits within this limit.
 const SMALL_PART_BYTES: usize = 100;
 
-/// Splits `whole`, applies the parts after `log`, and asserts that the result equals applying `whole`.
+/// Splits the update `whole` into parts of at most `max_bytes`. Asserts that applying the parts gives the same document
+/// as applying `whole`, starting from the earlier updates in `log`.
 fn check(log: &[Bytes], whole: &Bytes, max_bytes: usize) -> Vec<Bytes> {
     let parts = split(whole, max_bytes).unwrap_or_else(|error| panic!("{max_bytes}: {error}"));
     let (mut server, mut other) = (Server::default(), Server::default());
@@ -134,7 +135,8 @@ proptest! {
         let (_, authors) = simulate_authors_pasting_large_content(seed, gc_mode);
         let whole = authors[0].encode();
         let parts = split(&whole, max).expect("splits");
-        // Try client ids below and above those of the neighbouring blocks.
+        // Yjs orders concurrent insertions by client id. Try both orders, with ids below and above those of the other
+        // authors.
         for client in [2, 1 << 50] {
             let late = Author::new(client, GcMode::KeepsSubdocuments);
             let (before, rest) = parts.split_at(after * parts.len() / 100);
@@ -254,7 +256,8 @@ fn splitting_inside_a_block_gives_the_same_bytes_as_yjs() {
     let text = Bytes::from([&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 9][..], "a𝄞𝄞".as_bytes(), &[0]].concat());
     let first = [&[1, 1, 1, 0, 0xc4, 7, 0, 9, 0, 5], "a𝄞".as_bytes(), &[0]].concat();
     let second = [&[1, 1, 1, 3, 0xc4, 1, 2, 9, 0, 4], "𝄞".as_bytes(), &[0]].concat();
-    // Raising the size limit by three bytes must not change the split, because the next character needs four.
+    // Raising the size limit by three bytes must not change the split, because the next character takes four bytes in
+    // UTF-8.
     for max in [first.len(), first.len() + 3] {
         assert_eq!(split(&text, max), Ok(vec![Bytes::from(first.clone()), Bytes::from(second.clone())]));
     }
@@ -393,8 +396,8 @@ fn splitting_overwritten_map_values_keeps_the_last_value() {
     assert_eq!(to_json(None, &parts).expect("shows")["map"]["key"], 99);
 }
 
-/// The limit on the number of elements bounds memory use. A deleted range can take as little as two bytes when encoded,
-/// but ten times as much when decoded.
+/// An update may have only a limited number of elements, to bound the memory for decoding it. Deleted ranges count
+/// towards the limit, because a range can take two bytes when encoded, but ten times as much when decoded.
 #[test]
 fn splitting_an_update_with_too_many_deleted_ranges_fails() {
     let deleting = |ranges: u64| {

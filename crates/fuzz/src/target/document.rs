@@ -12,7 +12,7 @@ use crate::grammar::World;
 use crate::input::Input;
 use crate::random::Random;
 
-/// Number of consecutive recorded updates that form one starting input for mutation.
+/// Number of consecutive updates from a recorded editing session that form one seed input of the fuzzer.
 const WINDOW: usize = 8;
 
 pub struct Documents;
@@ -77,8 +77,8 @@ fn follow(replica: &mut Option<Replica>, update: &[u8], held: &Held) {
             assert_eq!(follower.clocks(), held.clocks, "a client counts other clocks");
         }
         Err(ReplicaError::OutOfRange { .. } | ReplicaError::SplitsCharacter { .. }) => panic!("an update is no edit"),
-        // The client's copy still holds deleted content that the server has garbage-collected. That content can make an
-        // update fail on the client only. In that case, rebuild the client's copy from all updates.
+        // The update failed on the client's copy, although the server accepted it. This can happen because the copy
+        // still holds deleted content that the server has garbage-collected. Rebuild the copy from all updates.
         Err(ReplicaError::Document(_)) => {
             let mut anew = Replica::new(YjsClient(99));
             let applied = held.log.iter().try_for_each(|update| anew.apply(update).map(drop));

@@ -1,8 +1,9 @@
 //! Fuzzes one editor's connection to one document. Messages from the editor and frames from a fake room arrive in any
 //! order.
 //!
-//! An input is a script: the first part sets the options for opening the document, and each further part is a step. The
-//! editor may send anything. The fake room follows the protocol, and answers write requests in order.
+//! An input is a script that consists of several byte strings. The first sets the options for opening the document, and
+//! each further one is a step. The editor may send anything. The fake room follows the protocol, and answers write
+//! requests in order.
 
 mod room;
 
@@ -21,7 +22,7 @@ use crate::random::Random;
 use room::Room;
 
 pub struct Editors {
-    /// Valid updates that generated scripts use.
+    /// Valid Yjs updates, from which the fuzzer builds its inputs.
     updates: Vec<Bytes>,
 }
 
@@ -36,8 +37,8 @@ const STEPS: usize = 19;
 /// Names of the room and the document that the editor opens.
 const ROOM: &str = "rooms/r";
 const NAME: &str = "d";
-/// Maximum number of requests that the fake room answers after the script has ended. A connection that sends more
-/// requests is considered to loop forever. A normal script step causes only a few requests, and a burst step at most
+/// Maximum number of requests that the fake room answers after the fuzz script has ended. A connection that sends more
+/// requests is considered to loop forever. Most script steps cause only a few requests, and none causes more than
 /// [`MAX_BURST`].
 const MAX_ANSWERS: usize = 100_000;
 const MAX_BURST: usize = 2_000;
@@ -86,8 +87,9 @@ struct Play {
     editor: Editor,
     room: Room,
     closed: bool,
-    /// Number of update and sync step 1 messages that the editor has sent. Hocuspocus counts both kinds as changes.
-    /// `durable` and `refused` count the replies that report a change as stored and as rejected.
+    /// Number of messages that the editor has sent and that Hocuspocus counts as changes: updates, and sync step 1
+    /// messages. `durable` counts the replies that report a change as stored, and `refused` those that report it as
+    /// rejected.
     sent: u64,
     durable: u64,
     refused: u64,
@@ -193,8 +195,8 @@ impl Play {
         answer.into_iter().for_each(|frame| self.take(frame));
     }
 
-    /// Makes the fake room send `Live`, the frame that says that a subscription has caught up. Does nothing unless the
-    /// session has subscribed to the document.
+    /// Makes the fake room send `Live`, the frame that tells a subscriber that it has caught up. Does nothing unless
+    /// the session has subscribed to the document.
     fn live(&mut self, vector: &[u8]) {
         if self.room.is_open {
             let live = Live { revision: 1, state_vector: Bytes::copy_from_slice(vector) };
@@ -208,8 +210,8 @@ impl Play {
         self.take(ServerFrame { subscription: 1, body, ..Default::default() });
     }
 
-    /// Decodes arbitrary bytes as a frame from the room, and delivers the frame if decoding succeeds. Clears
-    /// `reply_to`, so that the frame never answers a request.
+    /// Decodes arbitrary bytes as a frame from the room, and passes the frame to the code under test if decoding
+    /// succeeds. Clears `reply_to`, so that the frame never counts as the reply to a request.
     fn raw(&mut self, bytes: &[u8]) {
         if let Ok(frame) = ServerFrame::decode(bytes)
             && !matches!(frame.body, Some(Response::Live(_)))
@@ -244,9 +246,8 @@ impl Play {
         assert!(self.durable <= self.sent, "{} of {} messages are durable", self.durable, self.sent);
     }
 
-    /// Answers all open requests of the editor and of the room. Then checks that the editor was told, for each of its
-    /// changes, that the change was stored or rejected. A change may be reported twice: first as rejected, and later as
-    /// stored.
+    /// Answers all open requests of the editor and of the room. Then checks that the editor got a status for each of
+    /// its changes: stored or rejected. A change may get two statuses: first rejected, and later stored.
     fn answer_until_idle(&mut self) {
         self.hear(Message::SyncStep1(&[0]));
         self.live(&[0]);

@@ -1,4 +1,5 @@
-//! Fuzzes the gateway's partial parsing of session frames, which must fail or agree with the generated protobuf code.
+//! Fuzzes the parser with which the gateway reads a few fields of a session frame. For every input, that parser must
+//! either fail or agree with the generated protobuf code.
 
 use bytes::Bytes;
 use conclave_proto::envelope::{

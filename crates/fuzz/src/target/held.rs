@@ -1,5 +1,5 @@
-//! Checks the invariants of a document as the server stores it: every update passed the server's check, and no update
-//! has a missing dependency.
+//! Checks the invariants of a document in the form in which the server stores it. In that form, every update has passed
+//! validation, and no update has a missing dependency.
 
 use bytes::Bytes;
 use conclave_document::{
@@ -95,9 +95,9 @@ impl Held {
         }
     }
 
-    /// Applies the updates one by one to a client's copy of the document, and checks the copy. Skips the check if an
-    /// update fails on the client. A failure is possible because the client still holds deleted content that the server
-    /// has garbage-collected.
+    /// Applies the updates one by one to a client's copy of the document, and checks the copy. Skips the check if the
+    /// client fails to apply an update. An update can work on the server and fail on the client, because the client
+    /// still holds deleted content that the server has garbage-collected.
     fn check_client_applies_updates_one_by_one(&self) {
         let mut followed = Replica::new(YjsClient(u64::from(u32::MAX)));
         if self.log.iter().all(|update| followed.apply(update).is_ok()) {
@@ -118,7 +118,7 @@ impl Held {
     }
 
     /// Splits the document into several updates. Checks that the server accepts them in order, and that together they
-    /// give the same state vector.
+    /// give the document's original state vector.
     fn check_document_splits_into_valid_updates(&self, whole: &Bytes, max_bytes: usize) {
         let parts = match split(whole, max_bytes) {
             Ok(parts) => parts,
@@ -136,8 +136,9 @@ impl Held {
         }
         assert_eq!(sent.clocks, self.clocks, "the parts have other clocks");
         match compact(None, &sent.log, &sent.clocks) {
-            // Compaction may fail with `Different`, which means that the compacted document would read differently. The
-            // failure is allowed here, because the parts may order elements differently than the unsplit update does.
+            // Compaction may fail with `Different`, which means that the compacted document's content would differ from
+            // the original's. The failure is allowed here, because applying the parts of a split update may order
+            // elements differently than applying the whole update.
             Ok(_) | Err(CompactionError::Different) => {}
             Err(error) => panic!("the parts make no document: {error}"),
         }

@@ -131,8 +131,9 @@ fn remember(parts: &[Bytes]) {
     assert_eq!(awareness::decode(&heard.all()), Ok(vec![]), "somebody stays who has gone");
 }
 
-/// True if the awareness update decodes. Also true if its only fault is too many entries, because the update may
-/// combine the entries of several editors. The number of entries must still be within the sum of the editors' limits.
+/// True if the awareness update decodes, or fails to decode only because it has too many entries. The update may
+/// combine the entries of several editors, so it may exceed the limit for one editor. It must still stay within the sum
+/// of the editors' limits.
 fn is_decodable_awareness(update: &[u8]) -> bool {
     match awareness::decode(update) {
         Ok(_) => true,

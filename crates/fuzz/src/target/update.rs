@@ -1,5 +1,5 @@
-//! Fuzzes single updates. If the server accepts an update, then applying, encoding, compacting, exporting as JSON,
-//! splitting and resending it must all work.
+//! Fuzzes single Yjs updates. If the server accepts an update, then all later uses of the update must work: applying,
+//! encoding, compacting, exporting as JSON, splitting and resending.
 
 use bytes::Bytes;
 use conclave_document::{CompactionError, UpdateError, admit, split, validate};
@@ -13,8 +13,8 @@ use crate::input::Input;
 use crate::mutate::put_number;
 use crate::random::Random;
 
-/// The server validates an update of up to this size by applying it as a trial. If an update of this size passes
-/// validation, the resulting document must be readable.
+/// Size up to which the server validates an update by applying it as a trial. If such an update passes validation, the
+/// resulting document must be readable.
 const REHEARSED_BYTES: usize = 4 << 10;
 /// To apply a fuzzed update, this target first generates a document with the elements that the update depends on. The
 /// generated document has at most `MAX_TYPES` arrays per Yjs client, and at most `MAX_CLIENTS` clients.
@@ -111,8 +111,9 @@ fn required_state_vector(clocks: &UpdateClocks) -> Clocks {
     known
 }
 
-/// Builds a document that contains every element which an update depends on. The first elements of each Yjs client are
-/// arrays, and the remaining elements are deleted. Returns `None` if the document would be too large.
+/// Builds a document to which an update with these `clocks` can be applied: it contains every element that the update
+/// depends on. For each Yjs client, the first `MAX_TYPES` elements are arrays, and any further elements are marked as
+/// deleted. Returns `None` if the document would be too large.
 fn ground(clocks: &UpdateClocks) -> Option<Held> {
     let known = required_state_vector(clocks);
     if known.is_empty() {

@@ -56,7 +56,8 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let authority = self.authority.clone();
-        // Use the service that was polled ready, and keep the clone for the next call.
+        // tower requires calling the same service instance on which `poll_ready` succeeded. Move that instance into the
+        // future, and keep the clone for the next call.
         let copy = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, copy);
         Box::pin(async move {

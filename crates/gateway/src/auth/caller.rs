@@ -22,7 +22,7 @@ use crate::wire::Onward;
 /// Longest single sleep. A credential may be valid for longer than a timer can run.
 const MAX_SLEEP_MS: u64 = 30 * 24 * 60 * 60 * 1_000;
 
-/// The sources from which open calls learn of revocations.
+/// The sources from which a call in progress learns that its credential was revoked.
 pub(super) struct Revocations {
     pub table: TableWatch,
     pub room_keys: RoomKeysInUse,
@@ -41,7 +41,7 @@ pub struct ClaimsSigner(Arc<Shared>);
 
 struct Shared {
     secret: [u8; 32],
-    /// The identity of the caller's newest credential.
+    /// The identity from the credential that the caller presented most recently.
     identity: Mutex<Arc<Identity>>,
     /// Notified when `identity` is replaced.
     renewed: Notify,
@@ -73,7 +73,8 @@ impl Caller {
         &self.claims.project
     }
 
-    /// Returns the identity of the caller's newest credential.
+    /// Returns the caller's identity and rights. If the caller has renewed its credential, they come from the newest
+    /// credential.
     pub fn identity(&self) -> Arc<Identity> {
         self.signer.0.identity.lock().clone()
     }
@@ -107,8 +108,8 @@ impl Caller {
         }
     }
 
-    /// Waits until the caller's credential is revoked or the key behind it expires, and returns the error for the
-    /// caller.
+    /// Waits until the caller's credential is revoked, or until the key that issued the credential expires. Returns the
+    /// error to send to the caller.
     pub async fn wait_for_revocation(&self) -> ApiError {
         let Shared { renewed, clock, revocations, .. } = &*self.signer.0;
         let mut tables = revocations.table.clone();
@@ -122,8 +123,8 @@ impl Caller {
                 Some(Ok(Some(end))) => end.0.saturating_sub(now.0).min(MAX_SLEEP_MS),
                 Some(Ok(None)) | None => MAX_SLEEP_MS,
             };
-            // Watch the room key for a revocation. The assignment drops the previous iteration's watch only after the
-            // new watch exists, so no revocation is missed.
+            // Watch for a revocation of the room key. Assigning to `room_key` creates the new watch before it drops the
+            // old one, so no revocation is missed between two iterations.
             room_key = match identity.credential {
                 Credential::RoomKey(id) => Some(revocations.room_keys.watch(id)),
                 _ => None,

@@ -1,8 +1,9 @@
-//! Asks the leaders of shards what room keys allow, and notices when the key of an open stream is revoked.
+//! Looks up the permissions of room keys (credentials for one room) at the shard leaders. Detects when the key of an
+//! open stream is revoked.
 //!
-//! There are too many room keys to store them in the cluster table, so gateways are not notified when a key is revoked.
-//! Instead, a gateway regularly looks up the keys of all its open streams. It groups the keys by shard, and makes one
-//! call per batch of keys.
+//! There are too many room keys to store them in the cluster table, whose changes every gateway receives. A gateway
+//! therefore gets no notice when a key is revoked. Instead, it regularly looks up the keys of all its open streams. It
+//! groups the keys by shard, and makes one call per batch of keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -35,7 +36,8 @@ const MAX_GONE_KEYS: usize = 65_536;
 /// interval is half of that.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The room keys of the gateway's open streams. Each key has a token that is cancelled when the key is revoked.
+/// The room keys of the gateway's open streams. Each key has a `CancellationToken`, which is cancelled when the key is
+/// revoked.
 #[derive(Default)]
 pub(super) struct RoomKeysInUse(Mutex<BTreeMap<RoomKeyId, Weak<CancellationToken>>>);
 
@@ -52,11 +54,12 @@ impl RoomKeysInUse {
         })
     }
 
-    /// Checks the watched keys again and again. Never returns.
+    /// Periodically checks whether the room keys of open streams have been revoked. Never returns.
     pub async fn poll(&self, authority: &Authority) {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Each shard has at most one check running, so a slow shard neither delays the others nor gets more load.
+        // Run at most one check per shard, and check different shards concurrently. A slow shard then neither delays
+        // the other shards nor gets further checks.
         let (mut running, mut busy_shards) = (FuturesUnordered::new(), BTreeSet::new());
         loop {
             tokio::select! {
@@ -105,8 +108,8 @@ impl RoomKeysInUse {
 pub(super) struct GoneRoomKeys(Mutex<BTreeSet<RoomKeyId>>);
 
 impl GoneRoomKeys {
-    /// Returns the permissions of a room key, by asking the key's room. Skips that request if an earlier lookup found
-    /// that the key does not exist.
+    /// Returns the permissions of a room key, which it requests from the host that serves the key's room. Sends no
+    /// request if an earlier lookup found that the key does not exist.
     pub async fn look_up(
         &self,
         authority: &Authority,
@@ -143,7 +146,7 @@ async fn look_up(
     let request = framed(&LookUpRoomKeysRequest { keys: ids.iter().map(address).collect() });
     let gateway = authority.caller(Arc::new(gateway_identity()), table)?;
     let call = Call::new(&authority.core, &gateway, LOOK_UP_PATH, &HeaderMap::new());
-    // Every failure is reported as retryable, because the key itself may be fine.
+    // Report every failed lookup as a retryable error, because the failure does not show that the room key is invalid.
     let answer = call.forward_read_to_shard(shard_of(table, first), request).await.map_err(|status| {
         tracing::debug!(%status, "room keys could not be looked up");
         ApiError::no_leader()
@@ -155,8 +158,8 @@ fn shard_of(table: &ClusterTable, id: &RoomKeyId) -> ShardId {
     conclave_placement::shard_of(id.room.slot, table.shard_count())
 }
 
-/// Returns an identity without rights, for the gateway's own lookups of room keys. The host checks only that a gateway
-/// has signed the identity.
+/// Returns the caller identity that the gateway presents to a host when it looks up room keys. The identity needs no
+/// rights, because the host checks only that a gateway has signed it.
 fn gateway_identity() -> Identity {
     let claims = Claims {
         project: "gateway".parse().expect("a valid project id"),

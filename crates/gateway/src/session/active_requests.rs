@@ -1,19 +1,19 @@
-//! Tracks the client requests that stay active after their reply: subscriptions, and the request that makes the
-//! session's participant present in the room.
+//! Tracks the client requests that stay active after their reply: subscriptions, and `AttachParticipant`, which makes
+//! the client's participant present in the room.
 //!
-//! A host forgets these requests when its stream ends, so the gateway resends them to the new leader. Each subscription
-//! resumes after the last revision that it delivered. Invariants:
+//! A host forgets these requests when the session's stream to that host ends. So after a failover, the gateway resends
+//! them to the new leader. Each subscription resumes after the last revision that it delivered. Invariants:
 //! - The gateway resends a request only if the request succeeded and the client has not cancelled it since.
-//! - The gateway records a revision as delivered only when the revision's frame is certain to reach the client. A
-//!   resumed subscription therefore skips no event.
+//! - The gateway records a revision as delivered only when the frame with that revision is certain to reach the client.
+//!   A resumed subscription therefore skips no event.
 //!
-//! If a client resumes its session at another gateway, the new gateway knows none of these requests. The client must
-//! resend them itself, with sequence number 0. A gateway also uses sequence number 0 when it resends them after a
-//! failover.
+//! If a client resumes its session at another gateway, the new gateway knows none of the session's subscriptions or its
+//! participant. The client must then resend those requests itself. A resent request has sequence number 0, whether the
+//! client resends it or a gateway does after a failover.
 //!
-//! If a request does not fit in the memory budget, the gateway remembers only that the request exists, and cannot
-//! resend it. After a host failure, the gateway tells the client that the request has ended, so that the client can
-//! send it again.
+//! The gateway has a limited memory budget for these requests. If a request does not fit, the gateway remembers only
+//! that the request exists, and cannot resend it. After a host failure, the gateway then tells the client that the
+//! subscription or participant has ended, so that the client can send the request again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ use crate::retained::ResendMemoryBudget;
 /// Maximum total size of the Subscribe and AttachParticipant requests that the gateway keeps for one session. A
 /// Subscribe holds only a resource name and an optional state vector, so normal sessions stay far below this limit.
 const BYTES_LIMIT: usize = 1 << 20;
-/// Retry delay in the error for a request that the gateway could not resend after a failover. A request cannot be
-/// resent if the gateway had no memory to keep a copy.
+/// Retry delay that the gateway suggests to the client when it cannot resend a request after a failover. That happens
+/// if the gateway had too little memory to keep a copy of the request.
 const RESTART_DELAY: Duration = Duration::from_millis(250);
 
 /// Field number of `ClientFrame.subscription`.
@@ -67,7 +67,7 @@ enum Subject {
 #[derive(Debug, Clone, Copy)]
 struct Asked {
     subject: Subject,
-    /// Flow-control credit that the client granted before the subscription was answered.
+    /// Flow-control credit that the client granted while its Subscribe frame had no reply yet.
     credit: u32,
 }
 
@@ -78,7 +78,8 @@ struct Subscription {
     revision: u64,
 }
 
-/// A copy of a client frame, kept for resending after a failover. It has sequence number 0 and no gRPC prefix.
+/// A copy of a client frame, kept for resending after a failover. The copy has its sequence number set to 0, and lacks
+/// gRPC's length prefix.
 #[derive(Debug)]
 enum Kept {
     Frame(Bytes),
@@ -86,21 +87,22 @@ enum Kept {
     Forgotten,
 }
 
-/// The frames to send after a change of host, each with its gRPC prefix.
+/// The frames to send when the session has moved to another host. Each frame includes its gRPC length prefix.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Resumed {
     /// The AttachParticipant frame, which registers the participant's presence on the new host. The gateway sends this
     /// frame first, because the client's unanswered requests may update the participant or require its presence.
     pub participant: Option<Bytes>,
     /// Subscribe frames for the subscriptions that a host had already accepted, ordered by subscription number. The
-    /// gateway sends these frames after `participant` and before the client's unanswered requests. With this order, a
-    /// client receives each reply only after all events that happened before the reply.
+    /// gateway sends these frames after `participant` and before the client's unanswered requests. The subscriptions
+    /// are then open before the host answers those requests, so no reply overtakes an earlier event.
     pub subscriptions: Vec<Bytes>,
-    /// Frames that grant flow-control credit to subscriptions whose Subscribe has no reply yet. They are sent after the
-    /// unanswered frames, which include that Subscribe.
+    /// Frames that grant flow-control credit to subscriptions whose Subscribe request has no reply yet. The gateway
+    /// sends these frames after it has resent the unanswered requests, so that each Subscribe arrives before its
+    /// credit.
     pub credit: Vec<Bytes>,
-    /// Status frames for the client, one for each request that cannot be resent because it did not fit in the memory
-    /// budget.
+    /// Status frames that tell the client which requests have ended. The gateway cannot resend these requests, because
+    /// it had no space in its memory budget to keep a copy of them.
     pub ended: Vec<Bytes>,
 }
 
@@ -109,17 +111,17 @@ impl ActiveRequests {
         ActiveRequests { asked: BTreeMap::new(), subscriptions: BTreeMap::new(), participant: None, bytes: 0, budget }
     }
 
-    /// Records a frame that is about to be sent. `expects_reply` is true if the frame expects a reply.
+    /// Records a client frame that is about to be sent to the host.
     ///
     /// Some frames cancel a pending request and get no reply themselves, for example an Unsubscribe that follows an
-    /// unanswered Subscribe. For such a frame, returns the sequence number of the cancelled request. After a failover,
-    /// the caller must resend the frame directly after that request.
+    /// unanswered Subscribe. For such a frame, this method returns the sequence number of the cancelled request. If the
+    /// caller resends that request after a failover, it must resend the cancelling frame directly after it.
     pub fn sent(&mut self, envelope: &ClientEnvelope<'_>, expects_reply: bool, frame: &[u8]) -> Option<u64> {
         let subject = match envelope.body?.field {
             body::SUBSCRIBE => Subject::Subscription(envelope.subscription),
             body::ATTACH_PARTICIPANT => Subject::Participant,
-            // The gateway updates its records as soon as it forwards a Credit, Unsubscribe or DetachParticipant frame.
-            // Waiting for a reply would be wrong, because a host failure may lose the reply.
+            // Update the tracked subscriptions and participant as soon as a Credit, Unsubscribe or DetachParticipant
+            // frame is forwarded. Waiting for a reply would be wrong, because a host failure may lose the reply.
             body::CREDIT => {
                 self.credit(envelope.subscription, envelope.body?.message);
                 return None;
@@ -134,11 +136,11 @@ impl ActiveRequests {
             (true, sequence) => {
                 self.asked.insert(sequence, Asked { subject, credit: 0 });
             }
-            // With sequence number 0, the client restores a request that it first made through another gateway. Treat
-            // the request as active until the host rejects it.
+            // Sequence number 0 means that the client resends a request, such as a subscription, that it first made
+            // through another gateway. Treat the request as active unless the host rejects it.
             (false, 0) => self.begin(subject, frame),
-            // The frame's sequence number did not increase. The host will reject the frame, so there is nothing to
-            // track.
+            // The frame's sequence number is not higher than the previous one. The host will reject the frame, so there
+            // is nothing to track.
             (false, _) => {}
         }
         None
@@ -170,7 +172,8 @@ impl ActiveRequests {
     /// Records the reply to the request in `frame`. If a Subscribe or AttachParticipant request succeeded, remembers it
     /// as active, so that it is resent after a failover.
     pub fn answered(&mut self, sequence: u64, reply: Option<Body<'_>>, frame: &[u8]) {
-        // Fast path: usually no Subscribe or AttachParticipant request is pending, so the reply cannot activate one.
+        // Fast path: usually no Subscribe or AttachParticipant request is waiting for a reply. This reply then cannot
+        // belong to one, and there is nothing to record.
         if self.asked.is_empty() {
             return;
         }
@@ -219,8 +222,8 @@ impl ActiveRequests {
         }
     }
 
-    /// Records that the client receives the events of subscription `number` up to `revision`. After a failover, the
-    /// subscription resumes after that revision.
+    /// Records that the events of subscription `number` up to `revision` have been sent to the client or are queued for
+    /// it. After a failover, the subscription resumes after that revision.
     pub fn reached(&mut self, number: u64, revision: u64) {
         if let Some(subscription) = self.subscriptions.get_mut(&number) {
             subscription.revision = revision;
@@ -239,7 +242,7 @@ impl ActiveRequests {
         }
     }
 
-    /// Returns the frames that restore the active requests on a new host.
+    /// Returns the frames that restore the session's participant and subscriptions on a new host.
     pub fn resume(&mut self) -> Resumed {
         let mut resumed = Resumed::default();
         match &self.participant {
@@ -282,8 +285,8 @@ impl ActiveRequests {
 }
 
 impl Asked {
-    /// Returns a Credit frame, with its gRPC prefix, for all flow-control credit that the client granted while its
-    /// Subscribe was unanswered. Returns `None` if the client granted no credit.
+    /// Returns one Credit frame, including gRPC's length prefix, that grants all flow-control credit which the client
+    /// gave while its Subscribe was unanswered. Returns `None` if the client gave no credit.
     fn credit_frame(&self) -> Option<Bytes> {
         let Subject::Subscription(subscription) = self.subject else { return None };
         let body = Some(client_frame::Body::Credit(Credit { events: self.credit }));
@@ -317,8 +320,9 @@ fn again(frame: &[u8], revision: u64) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// Builds the status frame that tells the client that a subscription ended because its host failed. Subscription number
-/// 0 stands for the session's participant.
+/// Builds the status frame that ends a subscription after its host has failed. Used if the gateway cannot resume the
+/// subscription, because it kept no copy of the request. If `subscription` is 0, the frame ends the participant's
+/// presence in the room instead.
 fn ended(subscription: u64) -> Bytes {
     let why = "the gateway keeps too much to go on with this at another host: begin it again";
     let status = ApiError::new(ErrorReason::Overloaded, why).retry_after(RESTART_DELAY);

@@ -16,7 +16,7 @@ use crate::routing::ShardHost;
 use crate::session::CONNECT_PATH;
 use crate::wire::{self, Onward, Part, Read};
 
-/// Maximum size of a frame from a host: 128 deliveries of 256 KiB and their envelopes.
+/// Maximum size of a frame from a host. The size allows for 128 queue deliveries of 256 KiB each, plus their metadata.
 pub const MAX_HOST_FRAME_BYTES: usize = 40 << 20;
 
 /// The shard and the caller identity that a session uses each time it opens a stream to a host.
@@ -31,8 +31,9 @@ pub struct Attached {
     pub host: ShardHost,
     /// Sends request frames to the host. `None` once the client has finished sending and the gateway has told the host.
     ///
-    /// If the client disconnects or the gateway shuts down, the sender is dropped early, which resets the HTTP/2
-    /// stream. After a reset, the host still lists the participant as present until the participant's lease expires.
+    /// If the client disconnects or the gateway shuts down, the gateway drops this sender without ending the stream
+    /// cleanly, which resets the HTTP/2 stream. After a reset, the host still lists the participant as present until
+    /// the participant's lease expires.
     pub to_host: Option<mpsc::Sender<Part>>,
     pub body: Body,
     pub deframer: Deframer,
@@ -62,7 +63,8 @@ impl Attaching<'_> {
 
     async fn attempt(&self, host: ShardHost, hello: Bytes) -> Result<Attached, Failed> {
         let (to_host, request_body) = wire::written();
-        // The request body's buffer is still empty, so this send completes without waiting for the host.
+        // The buffer of the new request body is empty, so this send completes at once, although the host is not reading
+        // yet.
         to_host.send(Part::Data(hello)).await.map_err(|_| Failed::cut())?;
         let request = self.onward.request(CONNECT_PATH, None, request_body);
         let (response, guard) = self.core.pool.call(&host.address, request).await?;

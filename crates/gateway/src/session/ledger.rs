@@ -17,8 +17,8 @@ use crate::retained::ResendMemoryBudget;
 const FRAMES_LIMIT: usize = MAX_UNACKNOWLEDGED_FRAMES;
 const BYTES_LIMIT: usize = MAX_UNACKNOWLEDGED_BYTES;
 
-/// Number of already answered frames that may remain in the queue behind an unanswered frame. Above this number,
-/// `answer` may remove them all in one pass.
+/// Number of already answered frames that may remain in the queue behind an unanswered frame. Once there are more, the
+/// method `answer` may remove all answered frames in one pass.
 const MAX_ANSWERED: usize = 256;
 
 /// The kind of a client frame. Durable frames are writes that the cluster applies exactly once; all other frames are
@@ -49,7 +49,7 @@ pub struct Ledger {
     /// The client's frames, in ascending order of sequence number. Answered frames are removed from the front, so the
     /// first frame is always unanswered.
     frames: VecDeque<Unanswered>,
-    /// Number of answered entries that are still in `frames` because an earlier frame is unanswered.
+    /// Number of answered frames that are still in `frames` because an earlier frame is unanswered.
     answered: usize,
     durable: Load,
     transient: Load,
@@ -86,9 +86,9 @@ impl Ledger {
         true
     }
 
-    /// Attaches a cancelling frame, such as an Unsubscribe, to the unanswered request `sequence` that it cancels. After
-    /// a failover, both frames are resent together. The cancelling frame `ending` cannot have its own entry, because it
-    /// has no sequence number.
+    /// Attaches `ending`, a cancelling frame such as an Unsubscribe, to the unanswered request `sequence` that it
+    /// cancels. After a failover, both frames are resent together. `ending` cannot be stored separately, because frames
+    /// are stored by sequence number and it has none.
     pub fn append(&mut self, sequence: u64, ending: &Bytes) {
         let Some(position) = self.position(sequence) else { return };
         let entry = &mut self.frames[position];
@@ -137,12 +137,12 @@ impl Ledger {
         self.frames.is_empty()
     }
 
-    /// True if any durable frame is unanswered.
+    /// True if any write request (durable frame) has no reply yet.
     pub fn has_unanswered_durable_frame(&self) -> bool {
         self.durable.frames > 0
     }
 
-    /// The highest sequence sent so far.
+    /// Returns the highest sequence number of the frames sent so far.
     pub fn highest_sent_sequence(&self) -> u64 {
         self.highest
     }
@@ -152,8 +152,8 @@ impl Ledger {
         self.frames.iter().filter_map(|entry| entry.frame.as_ref())
     }
 
-    /// Finds the entry for `sequence`. Clients number frames consecutively, so the entry's index is nearly always its
-    /// distance from the first sequence number. Falls back to a binary search.
+    /// Returns the index in `frames` of the frame with this sequence number. Clients number frames consecutively, so
+    /// the index is nearly always `sequence` minus the first frame's sequence number. Falls back to a binary search.
     fn position(&self, sequence: u64) -> Option<usize> {
         let front = self.frames.front()?.sequence;
         let guess = usize::try_from(sequence.checked_sub(front)?).ok()?;

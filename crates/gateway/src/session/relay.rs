@@ -1,9 +1,9 @@
 //! Forwards frames between a client and its session's host until either side ends the stream.
 //!
 //! The two directions run independently, so that a client that sends without reading cannot cause a deadlock. For
-//! backpressure, the relay reads from one side only while the other side has buffer space. The relay inspects and
-//! forwards frames that arrive together as one batch, without a task or lock per frame. The relay copies a frame only
-//! to keep it for resending. The relay does not decode the individual events in a frame.
+//! backpressure, the relay reads from one side only while the other side has buffer space. Frames that arrive together
+//! are inspected and forwarded as one batch, without a task or lock per frame. The relay copies a frame only if it must
+//! keep the frame for resending. The relay does not decode the individual events in a frame.
 //!
 //! Forwarding one frame and its reply should cost at most 4 µs of CPU. We measured 1.2 µs with 128-byte sends, 4
 //! sessions and 256 sends in flight.
@@ -33,8 +33,9 @@ use crate::wire::{self, Part, Read};
 /// Resent frames are written in parts of about this many bytes.
 const RESEND_PART_BYTES: usize = 32 << 10;
 
-/// Maximum number of buffers queued for the client before the gateway stops reading the client's requests. The gateway
-/// reads from the host only while the queue is empty, so only the gateway's own error replies can fill the queue.
+/// Maximum number of buffers queued for the client. At this limit, the gateway stops reading the client's requests.
+/// Only the gateway's own error replies can fill the queue, because the gateway reads from the host only while the
+/// queue is empty.
 const MAX_UNSENT_PARTS: usize = 4_096;
 
 /// The reason why relaying stopped.
@@ -50,8 +51,8 @@ pub struct Relay<'a> {
     host: Attached,
     /// Data queued for the host. The client is not read while this queue is non-empty.
     to_host: VecDeque<Bytes>,
-    /// Error frames for the subscriptions and the participant that the gateway could not restore after a failover. The
-    /// client receives these frames after the new host's Welcome.
+    /// Error frames that tell the client which subscriptions, and whether its participant, the gateway could not
+    /// restore after a failover. The client receives these frames after the new host's Welcome frame.
     ended: Vec<Bytes>,
     /// Data queued for the client. The relay does not read from the host while this queue is non-empty.
     to_client: VecDeque<Bytes>,
@@ -65,7 +66,8 @@ impl<'a> Relay<'a> {
     /// 2. the requests that the previous host did not answer;
     /// 3. the frames that the client sent after its Hello.
     ///
-    /// Subscriptions come before requests so that the client receives earlier events before later replies.
+    /// Subscriptions come before requests, so that the client gets each reply only after the events that happened
+    /// before that reply.
     pub fn new(client: &'a mut Client, session: &'a mut Session, host: Attached) -> Self {
         let resumed = session.active_requests.resume();
         let stands = resumed.participant.iter().chain(&resumed.subscriptions);
@@ -129,8 +131,8 @@ impl<'a> Relay<'a> {
                 permit.send(Part::End);
                 self.host.to_host = None;
             }
-            // The host has stopped accepting request data, so discard the queue. `handle_read_from_host` will learn the reason from
-            // the host's response.
+            // The host has stopped accepting request data, so discard the frames that are queued for it.
+            // `handle_read_from_host` will learn the reason from the host's response.
             (None, _) => {
                 self.to_host.clear();
                 self.host.to_host = None;
@@ -198,8 +200,9 @@ impl<'a> Relay<'a> {
             else {
                 return true;
             };
-            // If the client has resent this write, it may already have taken effect. The client's previous gateway may
-            // have known of a higher feature level, and forwarded the write.
+            // This gateway rejects the method because the cluster's feature level seems too low. But a write that the
+            // client has resent may already have taken effect. The client's previous gateway may have known of a higher
+            // feature level, and forwarded the write.
             let may_have_taken_effect = envelope.is_durable() && reply_to <= self.session.sent_earlier;
             let error = if may_have_taken_effect { ApiError::outcome_unknown() } else { error };
             let body = Some(server_frame::Body::Status(error.into()));
@@ -208,7 +211,7 @@ impl<'a> Relay<'a> {
         })
     }
 
-    /// Queues the host's frames for the client, except duplicate replies and GoAway.
+    /// Queues the host's frames for sending to the client. Leaves out GoAway frames and duplicate replies.
     fn queue_host_frames_for_client(&mut self, run: Run) -> Result<(), Stopped> {
         self.session.instruments.frames_out.add(run.messages().count() as u64);
         let mut withheld = Vec::new();
@@ -245,8 +248,8 @@ impl<'a> Relay<'a> {
                 self.session.active_requests.subscription_ended(envelope.subscription);
                 Ok(true)
             }
-            // A status without `reply_to` or `subscription` means that the new host refused the AttachParticipant
-            // request that the gateway resent after a failover.
+            // A status frame without `reply_to` or `subscription` can have only one cause. After a failover the gateway
+            // resent the AttachParticipant request, and the new host refused it.
             Some(Body { field: body::STATUS, .. }) => {
                 self.session.active_requests.participant_ended();
                 Ok(true)

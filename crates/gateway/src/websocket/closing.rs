@@ -1,4 +1,4 @@
-//! Closes sockets without causing reconnect storms.
+//! Closes WebSockets in a way that keeps clients from reconnecting in a tight loop.
 //!
 //! y-websocket before 3.1 and Hocuspocus 2 reconnect immediately after any close, up to ten times a second, for as long
 //! as the page is open. To slow these clients down, the gateway delays the close until the socket has been open for a

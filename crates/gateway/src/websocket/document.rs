@@ -1,4 +1,5 @@
-//! Serves one open document by relaying between the editor's socket and the document's session.
+//! Serves one open document. Relays between the editor's WebSocket and the session that the gateway opens to a host for
+//! this document.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -26,7 +27,8 @@ pub trait EditorConnection {
     fn message(bytes: &[u8]) -> Result<Message<'_>, MessageError>;
 }
 
-/// Serves the document until it is closed. Returns the close reason, or `None` if the editor disconnected.
+/// Serves the document to one editor until either side closes it. Returns the reason if the gateway closes the
+/// document, or `None` if the editor disconnected.
 pub async fn serve<E: EditorConnection>(
     ctx: &SocketContext,
     admitted: Admitted,
@@ -57,8 +59,9 @@ async fn talk<E: EditorConnection>(
     let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
     ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut is_there = true;
-    // The gateway processes only one large editor message at a time. A message is large if it does not fit in one
-    // `PushUpdate` request. A large message waits in `large` until the semaphore `turns` grants its single permit.
+    // The gateway processes only one large message at a time, across all editors. A message is large if it does not fit
+    // in one `PushUpdate` request. Such a message waits in the variable `large` until this editor gets the single
+    // permit of the semaphore `turns`.
     let mut large = None;
     let mut turns = PollSemaphore::new(ctx.core.large_messages.clone());
     loop {
@@ -130,8 +133,8 @@ fn hear(read: Read, editor: &mut Editor, bytes: &Bytes, out: &mut Outputs) {
     }
 }
 
-/// Waits for the permit to process the message in `large`, and returns the message and the permit. Cancel-safe: the
-/// editor keeps its place in the semaphore's queue.
+/// Waits for a permit to process the large message in `large`, and returns the message and the permit. Cancel-safe: if
+/// the future is dropped, the next call continues from the same place in the semaphore's queue.
 async fn acquire_large_message_permit(
     large: &mut Option<Bytes>,
     turns: &mut PollSemaphore,
@@ -141,9 +144,9 @@ async fn acquire_large_message_permit(
     Some((large.take()?, turn))
 }
 
-/// Waits for a write to the editor, which may be slow. Meanwhile, this editor's task may be queued for the gateway's
-/// single permit to process a large message (`in_line`). If the task gets the permit during the write, this function
-/// releases the permit at once, so that a slow editor does not block other editors.
+/// Waits for a write to the editor, which may be slow. The gateway has a single permit for processing a large message,
+/// and `in_line` is true if this editor's task is waiting for that permit. If the task gets the permit during the
+/// write, this function releases it at once, so that a slow editor does not block other editors.
 async fn write_without_holding_permit<T>(
     writing: impl Future<Output = T>,
     in_line: bool,
@@ -158,8 +161,9 @@ async fn write_without_holding_permit<T>(
     writing.await
 }
 
-/// Processes a large editor message on a blocking thread. Splitting a malicious message can take seconds and hundreds
-/// of megabytes. The permit `turn` ensures that the gateway processes only one large message at a time.
+/// Processes a large editor message on a blocking thread, because splitting a malicious update into storable parts can
+/// take seconds and hundreds of megabytes. `turn` is a semaphore permit, which ensures that the gateway processes only
+/// one large message at a time.
 async fn process_large_message(
     turn: OwnedSemaphorePermit,
     read: Read,
@@ -169,8 +173,8 @@ async fn process_large_message(
 ) -> Result<(Editor, Outputs), Close> {
     let hearing = tokio::task::spawn_blocking(move || {
         hear(read, &mut editor, &bytes, &mut out);
-        // `hear` only buffers the editor's update. `settle` does the expensive work of splitting the update, so
-        // `settle` must also run on this blocking thread.
+        // `hear` only buffers the editor's update. `settle` then splits the update into parts, which is expensive and
+        // must therefore also run on this blocking thread.
         editor.settle(&mut out);
         drop(turn);
         (editor, out)
@@ -178,9 +182,9 @@ async fn process_large_message(
     hearing.await.map_err(|_| Close::new(Close::INTERNAL, "a large message could not be taken"))
 }
 
-/// Splits a large document into messages for the editor. Runs on a blocking thread, because splitting may take a tenth
-/// of a second. The semaphore for large editor messages is not needed here: that semaphore guards against malicious
-/// input, and stored documents are already validated.
+/// Splits a large stored document into messages for the editor. Runs on a blocking thread, because splitting may take a
+/// tenth of a second. Takes no permit from the semaphore that limits large messages from editors. That semaphore guards
+/// against malicious input, and a stored document is already validated.
 async fn split_document_on_blocking_thread(mut editor: Editor, mut out: Outputs) -> Result<(Editor, Outputs), Close> {
     let settling = tokio::task::spawn_blocking(move || {
         editor.settle(&mut out);
@@ -206,7 +210,7 @@ pub mod tests {
     use crate::testing::ManualClock;
     use crate::websocket::socket::Socket;
 
-    /// A fake editor that sends one large message, and whose parser panics.
+    /// A fake editor connection that yields one large message. Parsing that message panics.
     struct Page(Option<Bytes>);
 
     impl EditorConnection for Page {
@@ -284,7 +288,7 @@ pub mod tests {
         let live = server_frame::Body::Live(Live { revision: 1, state_vector: Bytes::from_static(&[0]) });
         editor.take(ServerFrame { subscription: 1, body: Some(live), ..Default::default() }, &mut out);
         editor.hear(Message::SyncStep2(&[0, 0]), &mut out);
-        // A paste of 1 MiB, by client 1.
+        // A Yjs update in which client 1 inserts 1 MiB of text.
         let update = [&[1, 1, 1, 0, 4, 1, 1, b't', 0x80, 0x80, 0x40][..], &[b'x'; 1 << 20], &[0]].concat();
         let message = [&[0, 2, 0x8c, 0x80, 0x40], &update[..]].concat();
         let turn = Arc::new(Semaphore::new(1)).acquire_owned().await.unwrap();

@@ -14,7 +14,7 @@ use tonic::body::Body;
 const OUR_PROTOCOL: &str = "conclave";
 const TOKEN_PROTOCOL: &str = "bearer.";
 
-/// The editor protocol that a URL selects, with the rest of the path.
+/// The editor protocol that the start of a URL path selects. Each variant holds the rest of the path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol<'a> {
     YWebsocket(&'a str),

@@ -22,8 +22,8 @@ const MAX_DOCUMENTS: usize = 256;
 /// Maximum total size of the sync step 1 messages that the gateway keeps for documents whose token was rejected. The
 /// gateway needs these messages if the editor later sends a valid token. At most `MAX_DOCUMENTS` messages are kept.
 const MAX_UNOPENED_BYTES: usize = 64 << 10;
-/// Maximum number and total size of the incoming messages that are queued for one document. A single message above the
-/// size limit is still accepted, and fills the whole queue.
+/// Maximum number of incoming messages that are queued for one document. `WAITING_IN_BYTES` limits their total size. A
+/// single message above that size is still accepted, and fills the whole queue.
 const WAITING_IN: usize = 256;
 const WAITING_IN_BYTES: usize = 256 << 10;
 /// Maximum number of large messages that one socket may have queued or in progress. A message is large if it does not
@@ -55,7 +55,8 @@ pub async fn serve(ctx: Arc<SocketContext>, room: &str, socket: Socket) {
     serving.run().await;
 }
 
-/// The result of a document's task: the document's message format and its close reason, if any.
+/// The result of the task that served one document: the message format that it used, and the reason for closing the
+/// document, if any.
 type Left = (Dialect, Option<Close>);
 
 struct Serving<'a> {
@@ -64,8 +65,8 @@ struct Serving<'a> {
     socket: Socket,
     /// Open documents, keyed by the name that the editor sends.
     documents: HashMap<String, Document>,
-    /// The sync step 1 message of each document whose token was rejected. An entry is empty until the message arrives.
-    /// The gateway keeps the message because the editor does not resend it after a later token is accepted.
+    /// For each document whose token was rejected, the editor's sync step 1 message, or empty bytes until that message
+    /// arrives. If the editor later sends a valid token, it does not repeat the message, so the gateway must keep it.
     unopened: HashMap<String, Bytes>,
     /// A message that waits for space in its document's queue. While the message waits, the gateway stops reading from
     /// the socket. The gateway keeps writing, because a document's task that cannot write would never empty its queue.
@@ -76,7 +77,7 @@ struct Serving<'a> {
     large: Arc<Semaphore>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
     from_documents: mpsc::Receiver<Vec<Vec<u8>>>,
-    /// Release of the editor's Hocuspocus client library, as stated in the latest token message.
+    /// Version of the editor's Hocuspocus client library, as stated in the editor's latest authentication message.
     provider: Provider,
     /// True once any token on this socket was accepted.
     begun: bool,
@@ -97,7 +98,7 @@ impl Serving<'_> {
         tokio::join!(leaving, closing);
     }
 
-    /// Runs until the socket ends. The error holds the close reason if the gateway must close the socket.
+    /// Serves the socket until it ends. If the gateway must close the socket, the error holds the close reason.
     async fn turn(&mut self) -> Result<(), Option<Close>> {
         let silent_until = Instant::now() + self.ctx.core.options.first_token_within;
         let mut ping = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
@@ -172,14 +173,16 @@ impl Serving<'_> {
                 }
                 Ok(())
             }
-            // Ignore other messages for a document that is not open, such as after a rejected token.
+            // Ignore any other message for a document that is not open. Such messages arrive, for example, after the
+            // document's token was rejected.
             (None, _) => Ok(()),
         }
     }
 
-    /// Handles a token message. The first token for a document opens the document, and later tokens extend the access.
-    /// If a later token has different claims, the gateway closes the socket. The editor then reconnects and reopens all
-    /// its documents.
+    /// Handles a message in which the editor sends its token for a document. The first token opens the document. Each
+    /// further token for that document extends the time for which the editor has access. If such a token grants
+    /// different rights than the first, the gateway closes the socket. The editor then reconnects and reopens all its
+    /// documents.
     async fn handle_token_message(&mut self, name: &str, token: &str) -> Result<(), Option<Close>> {
         let path = name.split(NAME_END).next().unwrap_or_default();
         let has_room = self.documents.contains_key(name) || self.documents.len() < MAX_DOCUMENTS;
@@ -200,9 +203,9 @@ impl Serving<'_> {
                 Ok(())
             }
             (Ok(_), Some(_)) => Err(Some(Close::new(Close::UNAUTHENTICATED, "a newer token allows something else"))),
-            // The failure is temporary, for example because the identity provider is unreachable, so the token may be
-            // valid. Applications treat a denial as final. Close the socket instead of denying, so that the editor
-            // tries again.
+            // The token could not be checked for a temporary reason, such as an unreachable identity provider, and may
+            // be valid. Applications treat Hocuspocus's "permission denied" message as final. Close the socket instead,
+            // so that the editor tries again.
             (Err(close), None) if !close.is_permanent_failure() => Err(Some(close)),
             (Err(close), None) => {
                 if !self.unopened.contains_key(name) {
@@ -211,7 +214,7 @@ impl Serving<'_> {
                 self.write(vec![dialect.denied(&close.reason)]).await
             }
             // Ignore an invalid new token for an open document, because the previous token is still valid. Do not send
-            // a denial: applications treat a denial as final.
+            // Hocuspocus's permission-denied message, because applications treat it as final.
             (Err(_), Some(_)) => Ok(()),
         }
     }
@@ -239,19 +242,20 @@ impl Serving<'_> {
         self.documents.insert(name.to_owned(), Document { inbox, caller, newer: None });
     }
 
-    /// Handles the end of a document's task. For a retryable error, closes the whole socket so that the editor
-    /// reconnects.
+    /// Cleans up after the task that served one of the socket's documents has ended. If the task ended with a retryable
+    /// error, closes the whole socket so that the editor reconnects.
     async fn leave(&mut self, id: Id, (dialect, close): Left) -> Result<(), Option<Close>> {
         if let Some(name) = self.names.remove(&id) {
-            // Remove the document only if its message queue is closed. An open queue means that the editor has reopened
-            // the document, and a new task now owns the entry.
+            // Remove the entry from `documents` only if its message queue is closed. An open queue means that the
+            // editor has reopened the document, and the entry now belongs to the document's new task.
             if self.documents.get(&name).is_some_and(|document| document.inbox.messages.is_closed()) {
                 self.documents.remove(&name);
             }
         }
         let Some(close) = close else { return Ok(()) };
         match close.code {
-            // Close the whole socket, because an editor fetches a new token only when it opens a new socket.
+            // Close the whole socket and not just this document, because an editor fetches a new token only when it
+            // opens a new socket.
             Close::UNAUTHENTICATED => Err(Some(close)),
             Close::RESTART | Close::TRY_AGAIN | Close::INTERNAL => Err(Some(close)),
             _ => self.write(self.provider.close_document_messages(&dialect, &close)).await,
@@ -268,22 +272,22 @@ struct Document {
     inbox: Inbox,
     /// The caller whose token opened the document.
     caller: Caller,
-    /// The access granted by a token that the editor has just sent for a document that is already open. If sync step 1
-    /// follows the token, the editor has reopened the document and needs a new session. Version 2 of the Hocuspocus
-    /// client library closes a document without telling the server. That library misses all updates until it reopens
-    /// the document.
+    /// The access granted by a new token that the editor has just sent for this already open document. If sync step 1
+    /// follows the token, the editor has closed and reopened the document, and needs a new session. The gateway may
+    /// have seen no close, because version 2 of the Hocuspocus client library sends none. That library misses all
+    /// updates between closing and reopening.
     newer: Option<Admitted>,
 }
 
-/// A message queued for a document, with its queue permits.
+/// A WebSocket message queued for a document, with the semaphore permits that count it against the queue's limits.
 type Waiting = (Bytes, QueuePermits);
 
-/// The permits that one queued message holds.
+/// The semaphore permits that a message holds while it is queued for its document.
 struct QueuePermits {
-    /// Released when the document's task reads the message.
+    /// Reserves the message's place in the queue. Released when the document's task reads the message.
     _waiting: OwnedSemaphorePermit,
-    /// Permit that only a large message holds. The permit is released when the last reference to the message's bytes is
-    /// dropped.
+    /// Permit that limits the number of large messages per socket; `None` for a small message. The permit is released
+    /// when the last reference to the message's bytes is dropped.
     large: Option<OwnedSemaphorePermit>,
 }
 
@@ -300,12 +304,13 @@ impl AsRef<[u8]> for Large {
     }
 }
 
-/// The sending side of a document task's message queue.
+/// The sending side of the queue that carries messages from the socket to the task of one document.
 #[derive(Clone)]
 struct Inbox {
     messages: mpsc::Sender<Waiting>,
     room: Arc<Semaphore>,
-    /// Permits for large messages, shared by all documents of the socket.
+    /// Limits the number of large messages that are queued or being processed. All documents of the socket share this
+    /// limit.
     large: Arc<Semaphore>,
 }
 
@@ -325,14 +330,15 @@ impl Inbox {
         Some(QueuePermits { _waiting: waiting, large })
     }
 
-    /// Queues a message for the document's task. The permits guarantee that the queue has space. If the task has ended,
-    /// the message is dropped, and the socket's main loop handles the end of the task.
+    /// Queues a message for the task that serves the document. The permits in `room` guarantee that the queue has
+    /// space. If the task has ended, the message is dropped; the socket's main loop deals with the ended task.
     fn put(&self, bytes: Bytes, room: QueuePermits) {
         let _ = self.messages.try_send((bytes, room));
     }
 }
 
-/// Waits until a document's queue has space for the message in `held`. Returns `None` if that document is closed.
+/// `held` is a message and the document's queue that it must go to. Waits until that queue has space for the message.
+/// Returns `None` if the document is closed.
 async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
     let (inbox, bytes) = held?;
     tokio::select! {
@@ -341,7 +347,7 @@ async fn reserve_space(held: Option<&(Inbox, Bytes)>) -> Option<QueuePermits> {
     }
 }
 
-/// One document's incoming and outgoing message queues on a shared Hocuspocus socket.
+/// One document's queues of incoming and outgoing messages, on a Hocuspocus socket that several documents share.
 struct Share {
     messages: mpsc::Receiver<Waiting>,
     to_socket: mpsc::Sender<Vec<Vec<u8>>>,
@@ -360,8 +366,8 @@ impl EditorConnection for Share {
         self.to_socket.send(messages).await.map_err(|_| Gone)
     }
 
-    /// Sends no ping, and only checks that the shared socket is still open. The task that owns the socket sends the
-    /// pings.
+    /// Checks that the WebSocket, which this document shares with other documents, is still open. Sends no ping,
+    /// because the task that owns the socket does that.
     async fn ping(&mut self) -> Result<(), Gone> {
         if self.to_socket.is_closed() { Err(Gone) } else { Ok(()) }
     }
@@ -393,7 +399,7 @@ mod tests {
 
     type Page = WebSocketStream<DuplexStream>;
 
-    /// Connects a WebSocket client to a gateway that has no token keys.
+    /// Connects a WebSocket client to a gateway that has no keys for verifying tokens.
     async fn page() -> (Page, JoinHandle<()>) {
         let (near, far) = duplex(LINE_BYTES);
         let serving = tokio::spawn(serve(Arc::new(ctx()), "lab", Socket::new(near)));

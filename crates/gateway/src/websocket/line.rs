@@ -11,7 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 use tokio_tungstenite::tungstenite::Error;
 
-/// Times after which the gateway disconnects a peer that accepts no data (write) or sends no data (read).
+/// Time after which the gateway disconnects a peer that accepts no data. `READ_IDLE_TIMEOUT` is the same for a peer
+/// that sends no data.
 const WRITE_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -46,7 +47,8 @@ impl Line {
     }
 }
 
-/// Non-blocking `Read` and `Write` adapter. After `WouldBlock`, the task is woken when the connection is ready.
+/// Adapts the async connection to the standard `Read` and `Write` traits, without blocking. After a call returns
+/// `WouldBlock`, the task is woken when the connection is ready.
 pub struct Now<'a, 'b> {
     line: &'a mut Line,
     context: &'a mut Context<'b>,
@@ -65,8 +67,8 @@ impl Write for Now<'_, '_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = Pin::new(&mut self.line.connection).poll_write(self.context, bytes);
         if written.is_ready() && self.line.writing.end.is_some() {
-            // The write was blocked and the peer has now accepted data, so the peer is alive. Reset the read timeout as
-            // well as the write timeout.
+            // This write was blocked and has now gone through, which proves that the peer is alive. So reset the read
+            // timeout too, not only the write timeout.
             self.line.reading.end = None;
         }
         now(self.line.writing.with(written, self.context))
@@ -99,7 +101,8 @@ impl IdleTimeout {
         IdleTimeout { limit, end: None, timer: Box::pin(sleep(limit)) }
     }
 
-    /// Passes `polled` through, but returns `TimedOut` once the operation has been pending for longer than the limit.
+    /// Returns `polled`, the result of polling a read or a write. Returns `TimedOut` instead once that operation has
+    /// been pending for longer than `self.limit`.
     fn with<T>(&mut self, polled: Poll<io::Result<T>>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         if polled.is_ready() {
             self.end = None;

@@ -19,7 +19,8 @@ use crate::frames::{Deframer, Run, framed};
 use crate::session::{self, MAX_HOST_FRAME_BYTES};
 use crate::wire::{self, Part, Read};
 
-/// The gateway stops reading from the editor once this many bytes of frames wait to be sent to the session.
+/// Limit on the bytes of frames that are queued for the editor's session. At the limit, the gateway stops reading from
+/// the editor's WebSocket.
 const MAX_WAITING_BYTES: usize = 256 << 10;
 
 /// Timeout for closing a session.

@@ -49,7 +49,8 @@ pub struct Socket {
 }
 
 impl Socket {
-    /// Creates a socket that accepts only small messages until it is [trusted](Self::trust).
+    /// Creates a socket that accepts only small messages until [`trust`](Self::trust) is called, which happens once the
+    /// peer has presented a valid token.
     pub fn new(connection: impl Connection) -> Socket {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ_BUFFER_BYTES)
@@ -59,7 +60,7 @@ impl Socket {
         Socket { opened: Instant::now(), line: Line::new(connection), frames, is_overrun: false }
     }
 
-    /// Raises the message size limit, once the peer has presented a valid token.
+    /// Raises the message size limit. Call this once the peer has presented a valid token.
     pub fn trust(&mut self) {
         self.frames.set_config(|config| {
             config.max_message_size = Some(MAX_MESSAGE_BYTES);
@@ -115,8 +116,8 @@ impl Socket {
             self.line.drain().await;
             Err(Gone)
         };
-        // If the socket has already been open for `age`, the timeout fires at once. The last message is still sent,
-        // unless writing it would block.
+        // If the socket has already been open for `age`, the timeout fires at once. `lingering` is polled once before
+        // that, so the message `last` is still sent unless writing it would block.
         timeout_at(end, lingering).await.unwrap_or(Ok(()))
     }
 
@@ -127,8 +128,8 @@ impl Socket {
             self.put(Message::Close(Some(frame))).await?;
             self.flush().await?;
             if self.is_overrun {
-                // Closing a socket with unread input triggers a TCP reset. The reset could make the peer discard the
-                // close frame.
+                // Read and discard the remaining input first. Closing a socket with unread input triggers a TCP reset,
+                // which could make the peer discard the close frame.
                 self.line.drain().await;
             } else {
                 while self.line.retry_while_would_block(|now| self.frames.read(now)).await.is_ok() {}
@@ -165,7 +166,7 @@ mod tests {
 
     /// Buffer size of the test connection, and the number of bytes that the slow peer transfers per step.
     const STEP_BYTES: usize = 1 << 10;
-    /// Pause between the slow peer's steps. Shorter than both idle timeouts.
+    /// Pause between the slow peer's transfers. Shorter than the gateway's idle timeouts for reading and for writing.
     const STEP: Duration = Duration::from_secs(35);
     const STEPS: usize = 8;
 

@@ -81,7 +81,7 @@ impl Front {
         Front { address, stop, served, hosts, table, leaders }
     }
 
-    /// Delivers the cluster table to the gateway.
+    /// Makes the cluster table available to the gateway under test.
     pub fn answer(&self) {
         self.table.send_replace(Some(Arc::new(table(&self.hosts))));
     }
@@ -112,7 +112,8 @@ pub async fn channel_to(address: &str) -> Channel {
     Endpoint::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap()
 }
 
-/// Like [`Front::stream`], but over the given channel. Also returns a handle that cancels the call.
+/// Opens a session stream like [`Front::stream`], but over the given channel. Also returns a handle that cancels the
+/// call.
 pub async fn open_session_stream_on_channel(
     channel: Channel,
     first: ClientFrame,

@@ -38,7 +38,7 @@ fn no_token_is_logged() {
     assert!(told.is_empty(), "{}", told.join("\n"));
 }
 
-/// Sends the token to a gateway in every supported way.
+/// Presents the token to a gateway in every supported way, such as in the URL, in a header and in a Hocuspocus message.
 async fn show(token: &str) {
     let settings = Settings { log: "trace".to_owned(), ..Settings::from_variables("gateway", &[]) };
     let _telemetry = conclave_telemetry::start(&settings).unwrap();

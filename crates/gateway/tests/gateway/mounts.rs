@@ -31,7 +31,8 @@ struct Scene {
     front: Front,
     /// A client without a token, over the in-process network.
     client: Client,
-    /// The path and the response body of each request to the mounted service.
+    /// For each request to the mounted service, the request's path and a writer with which the test sends the response
+    /// body.
     requests: mpsc::Receiver<(String, BodyWriter)>,
     _host: Host,
 }
@@ -130,7 +131,8 @@ async fn stopping_gateway_serves_in_process_calls_until_the_last_outside_request
     assert_eq!(await_with_timeout(client.get_room(get_room())).await.unwrap().revision, 7);
 
     drop(body);
-    // This timeout is shorter than the gateway's grace period, after which the gateway stops in any case.
+    // After its grace period, the gateway stops even with open connections. This timeout is shorter, so the test fails
+    // if the open connection delays the shutdown.
     let stopped = tokio::time::timeout(std::time::Duration::from_secs(4), scene.front.served).await;
     stopped.expect("the open in-process connection does not delay the shutdown").unwrap();
     assert!(await_with_timeout(client.get_room(get_room())).await.is_err());

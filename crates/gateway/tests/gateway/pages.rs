@@ -17,7 +17,8 @@ async fn list_rooms_returns_two_pages_if_two_shards_together_exceed_the_message_
     let mut host = ScriptedHost::start().await;
     let front = Front::start(vec![host.address.clone()], GatewayOptions::default()).await;
     let rooms = RoomServiceClient::new(front.channel().await);
-    // Each pair holds the client's page token and the page tokens that the gateway must send to the shards.
+    // Each pair holds the page token that the client sends, and the page tokens that the gateway must then send to the
+    // shards, in order.
     for (page_token, asked) in [("", &["", "1"][..]), ("1", &["1", "2"][..])] {
         let mut rooms = rooms.clone();
         let request = ListRoomsRequest { page_token: page_token.to_owned(), ..Default::default() };

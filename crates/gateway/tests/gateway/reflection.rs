@@ -6,7 +6,7 @@ use tonic_reflection::pb::{v1, v1alpha};
 use crate::await_with_timeout;
 use crate::front::Front;
 
-/// Lists the services with the given version of the reflection API.
+/// Lists the gateway's services, using the given version of the gRPC reflection API.
 macro_rules! listed {
     ($version:ident, $front:expr) => {{
         use $version::server_reflection_client::ServerReflectionClient;

@@ -68,7 +68,7 @@ impl ScriptedHost {
         await_with_timeout(self.calls.recv()).await.expect("the host serves")
     }
 
-    /// True if no call is waiting to be read.
+    /// True if the test has taken every call that has arrived.
     pub fn is_idle(&self) -> bool {
         self.calls.is_empty()
     }

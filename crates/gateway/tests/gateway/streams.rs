@@ -177,8 +177,8 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
     assert_eq!(second.read::<ConsumeItemsRequest>().await, request, "no cursor is made up");
     assert!(first.stream.is_some());
     assert_eq!(second.stream, first.stream);
-    // The new host redelivers the item that the consumer held before, with the same attempt number. The gateway must
-    // forward all responses unchanged.
+    // The consumer's stream has moved to the second host. That host delivers the consumer's unacknowledged item again,
+    // with the same attempt number. The gateway must forward all responses unchanged.
     for element in [delivery(0, 1), live(), delivery(310, 2)] {
         second.send(&element).await;
         assert_eq!(next(&mut stream).await, element);
@@ -195,7 +195,7 @@ async fn gateway_reopens_consume_stream_with_the_same_stream_id_after_failover()
     assert_ne!(third_host.call().await.stream, first.stream, "another stream is another consumer");
 }
 
-/// Opens a consumer's stream and reads its first element.
+/// Opens a `ConsumeItems` stream and reads its first response, the `Live` marker.
 async fn consumed(fixture: &mut Fixture) -> (ConsumeItemsRequest, Streaming<ConsumeItemsResponse>, Call) {
     let (parent, consumer) = ("rooms/lab/queues/jobs".to_owned(), "worker".to_owned());
     let request = ConsumeItemsRequest { parent, consumer, window: 7, lease: None };

@@ -46,7 +46,7 @@ impl Fixture {
         assert_eq!(self.read().await, frame);
     }
 
-    /// Sends a request from the client and the given reply from the host.
+    /// Makes the client send the request `asked`, and then makes the fake host reply with `answer`.
     async fn exchange(&mut self, sequence: u64, subscription: u64, asked: Asked, answer: Said) {
         self.ask(sequence, subscription, asked).await;
         self.say(ServerFrame { reply_to: sequence, subscription, revision: 0, body: Some(answer) }).await;
@@ -226,15 +226,15 @@ async fn flow_control_credit_of_a_subscription_survives_repeated_failovers() {
     fixture.fail_over_to_host(1).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 7))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, 5))));
-    // Grant more flow-control credit before the new host has sent anything for these subscriptions. The gateway must
-    // pass this credit on after a second failover.
+    // Grant more flow-control credit before the new host has sent anything for these subscriptions. After a second
+    // failover, the gateway must pass this credit on to the third host.
     fixture.ask(0, 1, credit(3)).await;
     fixture.ask(0, 2, credit(u32::MAX)).await;
     fixture.fail_over_to_host(2).await;
     assert_eq!(fixture.read().await, asking(0, 1, Asked::Subscribe(queue_subscription(8, 10))));
     assert_eq!(fixture.read().await, asking(0, 2, Asked::Subscribe(queue_subscription(0, u32::MAX))));
-    // Unsubscribe and subscribe again under the same number. The next host must be sent only the flow-control credit
-    // that the client granted to the new subscription.
+    // Unsubscribe and subscribe again under the same subscription number. After the failover, the gateway must send the
+    // new host only the flow-control credit granted to the new subscription, not that of the old one.
     fixture.ask(0, 1, Asked::Unsubscribe(Unsubscribe {})).await;
     fixture.subscribe(3, 1, queue_subscription(0, 0)).await;
     fixture.ask(0, 1, credit(1)).await;
@@ -296,7 +296,8 @@ async fn error_when_participant_rejoins_after_failover_reaches_client_and_is_not
     assert_eq!(fixture.read().await.sequence, 2);
 }
 
-/// Half of the total size of Subscribe requests that the gateway keeps for one session.
+/// Size of a large Subscribe request. The gateway keeps a session's Subscribe requests to resend them after a failover,
+/// up to twice this size in total.
 const LARGE_BYTES: usize = 512 << 10;
 
 #[tokio::test]

@@ -19,13 +19,13 @@ use crate::subscriptions::welcome;
 use crate::websockets::{self, Editor, STEP_1, closed, connect, named, open, say};
 use crate::{await_with_timeout, end, hello, next};
 
-/// Returns a token that expires in two to three seconds. Its lifetime is twelve seconds, but `signed` backdates it by
-/// ten, and the expiry is rounded up to a whole second.
+/// Returns a token that expires in two to three seconds. Its lifetime is twelve seconds, but `signed` sets the issue
+/// time ten seconds in the past, and the expiry is rounded up to a whole second.
 fn short() -> String {
     signed(6, Duration::from_secs(12))
 }
 
-/// Returns a token that expires one second later than `short`.
+/// Returns a token that expires one second later than the token that `short` returns.
 fn longer() -> String {
     signed(6, Duration::from_secs(13))
 }

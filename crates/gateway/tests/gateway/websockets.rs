@@ -82,7 +82,7 @@ pub async fn open(host: &mut ScriptedHost, editor: &mut Editor) -> Call {
     call
 }
 
-/// The gateway keeps a socket open for at least this long before it closes the socket.
+/// Minimum age that a WebSocket must reach before the gateway closes it.
 const MIN_AGE: Duration = Duration::from_millis(100);
 
 async fn fixture() -> (ScriptedHost, Front) {
@@ -176,7 +176,7 @@ async fn rejected_editor_gets_the_reason_at_once_and_is_closed_later() {
     let denied = next(&mut editor).await;
     assert_eq!(denied[..2], [2, 0], "{denied:?}");
     assert!(denied.len() > 3, "it says why");
-    // Send sync step 1 after the rejection, as a real y-websocket client does.
+    // Send sync step 1 although the gateway has already rejected the token. A real y-websocket client does the same.
     say(&mut editor, &STEP_1).await;
     assert_eq!(closed(&mut editor).await, 4401);
     assert!(opened.elapsed() >= MIN_AGE, "{:?}", opened.elapsed());
@@ -299,8 +299,8 @@ async fn old_hocuspocus_clients_get_a_permission_denied_message_instead_of_a_clo
     }
 }
 
-/// Version 2 of the Hocuspocus client library does not tell the server when it closes a document. The library later
-/// reopens the document on the same socket.
+/// Version 2 of the Hocuspocus client library closes a document without telling the server. When it reopens the
+/// document on the same socket, the gateway still considers the document open.
 #[tokio::test]
 async fn reopened_document_resubscribes_with_its_new_state_vector() {
     let (mut host, front) = fixture().await;
@@ -322,7 +322,8 @@ async fn reopened_document_resubscribes_with_its_new_state_vector() {
 
 #[tokio::test]
 async fn hocuspocus_editor_receives_updates_while_the_host_answers_none_of_its_pushes() {
-    /// More updates than the gateway can hold in its unanswered pushes and all its buffers.
+    /// Number of updates that the editor sends. It exceeds what the gateway can take in while the host answers nothing,
+    /// counting both the pushes in flight and all buffers.
     const UPDATES: usize = 20_000;
     let (mut host, front) = fixture().await;
     let mut editor = connect(&front, "/hocuspocus/lab").await;

@@ -68,7 +68,8 @@ impl PublicApi {
         let wake = Arc::new(Notify::new());
         let feed = feed::open(ctx.feed_context(listener), subject, after, wake.clone()).await?;
         let responses = feed::stream::pull(feed, wake, ctx.leading).map(move |element| {
-            // Moves `held` into the closure, so that it is dropped with the stream.
+            // Mentioning `held` makes the closure capture it, so that `held` lives until the response stream is
+            // dropped.
             let _ = &held;
             element.map(Into::into)
         });

@@ -1,8 +1,9 @@
 //! Handler of `RoomService.Commit`.
 //!
-//! Each kind of write also exists as a single call, and that call's handler validates and authorizes the write here
-//! too. The leader proposes a commit even if a condition seems not to hold. Only the state machine can decide that: it
-//! alone recognises a retry, and it sees the earlier writes that the leader has proposed but not yet applied.
+//! Each kind of write in a commit also exists as a standalone call. That call's handler validates and authorizes the
+//! write for a commit too. The leader proposes a commit even if a condition seems not to hold. Conditions are left to
+//! the state machine, because only it recognises a retry and sees the effect of earlier writes that are proposed but
+//! not yet applied.
 
 mod conditions;
 mod errors;
@@ -99,7 +100,7 @@ fn write_result(outcome: Outcome) -> v1::WriteResult {
         | Outcome::Settled { revision, .. }
         | Outcome::Posted { revision }
         | Outcome::Pushed { revision } => at(revision),
-        // The writes that a commit allows have no other outcomes.
+        // Not reached in practice: the arms above cover every kind of write that a commit can contain.
         _ => v1::WriteResult::default(),
     }
 }

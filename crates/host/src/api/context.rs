@@ -26,7 +26,7 @@ pub struct Context {
     pub room_name: RoomName,
     /// Encrypts secrets and signs room keys.
     pub root_key: RootKey,
-    /// None for a unary call.
+    /// The session frame that carries the request; `None` for a unary call.
     pub frame: Option<Frame>,
 }
 

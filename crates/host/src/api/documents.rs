@@ -29,8 +29,8 @@ impl Handler for v1::PushUpdateRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         // The first attempt of a push may have created a document that has since been deleted. A retry of that push
-        // must get the original response. Detect retries here, so that they are not refused as stale copies of the
-        // deleted document.
+        // must get the original response. Detect retries here, because otherwise the retry would be refused as an
+        // attempt to bring back the deleted document.
         let is_repeated = self.create.is_none()
             && match ctx.frame {
                 Some(frame) => frame.is_repeated,
@@ -74,8 +74,8 @@ impl Handler for v1::PatchDocumentRequest {
     }
 }
 
-/// Validates a document edit from a client that has no CRDT library, and builds its operation. `response` receives the
-/// revision after the edit.
+/// Validates a document edit from a client that has no CRDT library, and builds the operation to propose. `response`
+/// builds the method's response from the revision after the edit.
 async fn prepare_server_side_edit<R: Handler>(
     ctx: &Context,
     path: DocumentPath,
@@ -148,7 +148,8 @@ impl Handler for v1::RestoreDocumentRequest {
 
     async fn admit(self, ctx: &Context, path: DocumentPath) -> Admission<Self> {
         // A restore may need several operations, but a handler can return only one operation to propose. `restore`
-        // therefore proposes its operations itself, and is available only as a unary call, not as a session frame.
+        // therefore proposes its operations itself. For the same reason, a restore is available only as a unary call,
+        // not as a session frame.
         let response = documents::restore(&ctx.shard, &ctx.leading, &ctx.claims, ctx.room, path, self).await?;
         Ok(Admitted::Done(response))
     }
@@ -194,8 +195,8 @@ impl Handler for v1::SendAwarenessRequest {
         if self.payload.len() > MAX_AWARENESS_BYTES {
             return Err(Fault::too_large("payload", MAX_AWARENESS_BYTES, self.payload.len()));
         }
-        // Treat this request as a read, so that it starts only after the session's earlier frames are answered. An
-        // earlier frame may create the document.
+        // Treat this request as a read, because a read starts only after the session's earlier frames are answered.
+        // This request must wait for them, because one of them may create the document.
         read(ctx, |ctx| async move {
             let sender = &ctx.claims.participant;
             let document = documents::open(&ctx.shard, &ctx.leading, ctx.room, &path, false, sender).await?;

@@ -1,4 +1,4 @@
-//! The interface of a method on the host. `docs/design/extending.md` shows how to add one.
+//! Defines the traits that implement an API method on the host. `docs/design/extending.md` shows how to add a method.
 
 use conclave_auth::Claims;
 use conclave_proto::methods::{Call, Kind, Method};
@@ -19,14 +19,14 @@ use crate::scope;
 /// Handler of an API method that has a single response. The method's request type implements this trait. The same
 /// handler serves unary calls and requests in session frames.
 pub trait Handler: Call {
-    /// The kind of resource in field 1 of the request.
+    /// The kind of resource, such as a queue or a document, that field 1 of the request names.
     type Target: Target;
 
     /// Validates the fields of the request and returns the work to do. The caller's permission (the method's scope) has
     /// been checked already.
     ///
-    /// A session reads no further frame until this method returns. Do slow work in the future that is passed to
-    /// [`read`] instead.
+    /// A session reads no further frame until this method returns, so the method must be fast. For slow work, return a
+    /// future through [`read`].
     fn admit(self, ctx: &Context, target: Self::Target) -> impl Future<Output = Admission<Self>> + Send;
 
     /// Returns the error for an unexpected outcome. Either the state machine refused the operation, or there is a bug.
@@ -37,7 +37,7 @@ pub trait Handler: Call {
 
 /// Handler of an API method that responds with a stream of events. The method's request type implements this trait.
 pub trait StreamHandler: Call {
-    /// The kind of resource that the request's first protobuf field names.
+    /// The kind of resource that the method acts on. Field 1 of the request holds the resource's name.
     type Target: Target;
 
     /// Checks the fields of the request and returns the subscription to open. `stream` is the id that the gateway gave
@@ -47,7 +47,7 @@ pub trait StreamHandler: Call {
 
 pub type Admission<R> = Result<Admitted<<R as Call>::Response>, Fault>;
 
-/// Turns the outcome of a write into the write's response. The outcome may be that the state machine refused the write.
+/// Turns the state machine's outcome of a write into the response for the client. The outcome may be a refusal.
 pub type Reply<T> = Box<dyn FnOnce(&Context, Outcome) -> Result<T, Fault> + Send>;
 
 /// The work to do for a validated request. `T` is the type of its response.
@@ -58,7 +58,8 @@ pub enum Admitted<T> {
     /// A read. In a session, the read starts after all earlier frames are answered, so that it sees the session's own
     /// writes.
     Read(BoxFuture<'static, Result<T, Fault>>),
-    /// A queue receive. In a session it runs concurrently with later frames, because it may wait for a minute.
+    /// A request to receive queue items. In a session it runs concurrently with later frames, because it may wait up to
+    /// a minute for an item.
     Receive(BoxFuture<'static, Result<T, Fault>>),
     /// The handler has already produced the result.
     Done(T),
@@ -120,8 +121,9 @@ pub async fn admit<R: Handler>(ctx: &Context, request: R, target: R::Target) -> 
     let is_resent_write = R::METHOD.kind == Kind::Write && ctx.frame.is_some_and(|frame| frame.is_repeated);
     match authorize(ctx, &R::METHOD, &target) {
         Ok(()) => request.admit(ctx, target).await,
-        // This host's feature level does not allow the resent write yet. But the previous leader may already have known
-        // of a higher level and applied the write, so the outcome is unknown.
+        // The client has resent a write that the feature level known to this host does not allow yet. The previous
+        // leader may have known a higher level and applied the first attempt. So report an unknown outcome instead of a
+        // refusal.
         Err(fault) if is_resent_write && fault.reason == ErrorReason::NotYetAvailable => Ok(Admitted::OutcomeUnknown),
         Err(fault) => Err(fault),
     }

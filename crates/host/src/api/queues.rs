@@ -199,7 +199,7 @@ impl Handler for v1::MoveItemsRequest {
     }
 }
 
-/// Returns the queue that items move to, if the caller may send to it.
+/// Parses the name of the queue to which a call moves items. Fails unless the caller may send to that queue.
 fn destination(ctx: &Context, name: &str) -> Result<QueueName, Fault> {
     let (room, queue) = QueueName::parse(name)?;
     if room != ctx.room_name && ctx.frame.is_none() {

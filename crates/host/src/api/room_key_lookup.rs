@@ -53,8 +53,8 @@ fn common_shard_of_keys(wanted: &[(RoomUid, RoomKeyNumber)], shard_count: u16) -
 
 fn read_grants(shard: &Shard, wanted: &[(RoomUid, RoomKeyNumber)]) -> Result<Vec<RoomKeyGrant>, TableError> {
     let (tables, group) = (shard.snapshot_tables(), shard.group_id());
-    // Cache each room's project and name. Reading them is costly, because their record also holds up to half a mebibyte
-    // of metadata.
+    // Cache each room's project and name. Reading them is costly, because they are in the room's record, which also
+    // holds up to half a mebibyte of metadata.
     let mut names_of_rooms = BTreeMap::new();
     let mut grants = Vec::with_capacity(wanted.len());
     for &(room, number) in wanted {

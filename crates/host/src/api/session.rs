@@ -1,22 +1,22 @@
 //! Serves a client's session stream in a room.
 //!
 //! The host processes frames in order. It validates the durable frames (writes) that have already arrived, and proposes
-//! them as one batch. It replies to writes and reads in the order of their frames. It replies to a request to receive
-//! queue items as soon as that request completes.
+//! them as one batch. It replies to writes and reads in the order of their frames. A request to receive queue items is
+//! the exception: it is answered as soon as it completes.
 //!
 //! A failed Raft proposal ends the whole stream. The gateway reconnects to the new leader and resends every unanswered
 //! frame. If a resent frame was already applied, the leader replies with the stored result of the first attempt.
 //!
-//! Between replies, the host sends subscription events as fast as the client reads them. Before the host sends a reply
-//! with revision r, it sends all events up to r for every subscription that has caught up. A subscription also counts
-//! as caught up if it had caught up on the session's previous host. The events are always ready before the reply,
-//! because the leader publishes a command's events before it returns the command's outcome.
+//! Between replies, the host sends subscription events as fast as the client reads them. Before a reply with revision
+//! r, the host sends all events up to r, for every subscription that has caught up. This includes subscriptions that
+//! had caught up before the session moved to this host. Those events are always available in time, because the leader
+//! publishes a command's events before it returns the command's outcome.
 //!
 //! Four limits apply to a session:
-//! - At the limit of unanswered frames, the host stops reading the stream.
-//! - At the limit of unacknowledged durable frames, the host refuses further durable frames.
+//! - At the limit of frames that the host has not yet answered, the host stops reading the stream.
+//! - At the limit of write frames whose replies the client has not acknowledged, the host refuses further write frames.
 //! - At the limit of subscriptions, the host refuses further subscriptions.
-//! - At the limit of event frames that wait for the client, the host stops fetching events.
+//! - At the limit of event frames that the client has not yet read, the host stops fetching events.
 
 mod admission;
 mod attach;
@@ -63,7 +63,7 @@ use window::Window;
 const MAX_UNANSWERED: usize = MAX_UNACKNOWLEDGED_FRAMES;
 /// Maximum number of queue receives that may wait concurrently in one session.
 const MAX_WAITING_RECEIVES: usize = 256;
-/// Maximum number of durable frames proposed as one batch.
+/// Maximum number of write requests (durable frames) proposed as one batch.
 const GATHER_FRAMES: usize = 64;
 
 pub type Inbound = Pin<Box<dyn Stream<Item = Result<ReceivedFrame, Status>> + Send>>;
@@ -87,7 +87,7 @@ pub struct Session {
     /// Cache of the last queue to which this session sent items without options. Holds the raw name from the request
     /// and the parsed name. The next send to the same queue reuses the parsed name.
     sent_to: Option<(Bytes, QueueName)>,
-    /// Commands of durable frames that are validated but not yet queued for proposal.
+    /// Commands from the session's write frames that are validated but not yet queued for proposal to Raft.
     gathered: Vec<Command>,
     gathered_frames: Vec<(Sequence, Reply<Body>)>,
     gathered_bytes: usize,
@@ -153,8 +153,8 @@ impl Session {
             }
         });
         if !matches!(end, Err(End::Fault(_))) {
-            // Mark this session's queue consumers as disconnected. A client that is still alive resumes the session,
-            // which removes the mark.
+            // Mark this session's queue consumers as disconnected. If the client is still alive, it will resume the
+            // session, and resuming removes the mark.
             let streams = std::mem::take(&mut self.subscriptions).into_deliveries();
             self.ctx.shard.spawn(async move {
                 for deliveries in streams {
@@ -175,7 +175,7 @@ impl Session {
             if !open && self.pending_replies.is_empty() && self.receives.is_empty() {
                 return Ok(());
             }
-            // Send one event frame, then let the other branches run.
+            // Send only one event frame per iteration, so that the branches of the `select!` below also get to run.
             let sent_events = self.send_next_event().await?;
             let paused_until = self.paused_until;
             let readable = open
@@ -444,9 +444,9 @@ impl Session {
         let has_followed = !self.subscriptions.is_empty();
         Box::pin(async move {
             let mut result = receive.await;
-            // A request to receive queue items writes nothing to the Raft log if it returns no items. The empty result
-            // is therefore only a read, and needs a read barrier. `read_then_wait_for_events` explains why reads need
-            // the barrier.
+            // A request to receive queue items writes nothing to the Raft log if it returns no items. Such a request is
+            // only a read. Like any read, it needs a read barrier, so that the session can send the events of earlier
+            // changes before the reply (see `read_then_wait_for_events`).
             if has_followed
                 && matches!(&result, Ok(Body::ReceiveItems(response)) if response.deliveries.is_empty())
                 && let Err(fault) = shard.read_barrier().await

@@ -1,4 +1,5 @@
-//! Middleware for a host's unary calls: load shedding, then a concurrency limit, then the service.
+//! Middleware for a host's unary calls. A call passes through load shedding and then a concurrency limit before it
+//! reaches the service.
 //!
 //! Load shedding is the outermost layer, so a call above the concurrency limit is rejected at once. A call that waited
 //! instead would be answered too late to be useful. The concurrency limit bounds the memory held by calls in progress.

@@ -8,12 +8,13 @@ use conclave_types::{DocumentPath, EntryKey, ParticipantName, QueueName, RoomKey
 use crate::faults::Fault;
 use crate::scope::Resource;
 
-/// A resource inside a room, or the room itself.
+/// The target of a request: a room, or a resource inside a room.
 pub trait Target: Sized + Send + Sync {
     /// Splits a resource name into the room's name and the resource within that room.
     fn parse(name: &str) -> Result<(RoomName, Self), Fault>;
 
-    /// Returns the resource on which the caller's token must grant the method's scope (permission).
+    /// Returns the resource that the request accesses. The caller's token must grant the method's scope (permission)
+    /// for this resource.
     fn resource(&self) -> Resource<'_> {
         Resource::Room
     }
@@ -61,7 +62,8 @@ impl Target for EntryKey {
     }
 }
 
-/// The name of a secret. It has the form of a state key, but other scopes apply to it.
+/// The name of a secret. It has the same format as a key of the room's key-value state, but access to it needs
+/// different permissions (scopes).
 pub struct SecretName(pub EntryKey);
 
 impl Target for SecretName {

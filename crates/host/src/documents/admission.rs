@@ -24,24 +24,24 @@ use super::paths::Documents;
 use crate::faults::Fault;
 use crate::shard::{Shard, broken};
 
-/// Maximum size of an update that is validated directly instead of on the worker pool. Validating one keystroke takes 2
-/// us. The slowest update of this size takes 0.1 ms, which is about the cost of a round trip to the worker pool. The
-/// slowest update of 16 KiB takes 1 ms.
+/// Maximum size of an update that is validated directly instead of on the worker pool. Validating an update of this
+/// size takes at most 0.1 ms, which is about the cost of a round trip to the worker pool. For comparison, one keystroke
+/// takes 2 us, and an update of 16 KiB takes up to 1 ms.
 const INLINE_BYTES: usize = 2 << 10;
 
 /// An update that a client asks the leader to add to a document.
 pub struct PushRequest {
     pub room: RoomUid,
     pub path: DocumentPath,
-    /// Controls whether a missing document is created. If `None`, a missing document is created, with one exception. An
-    /// update is refused if it is a copy of a document that was deleted or renamed away from this path.
+    /// Controls whether a missing document is created. If `None`, it is created, unless the update comes from a
+    /// client's copy of a document that used to be at this path and was deleted or renamed. Such an update is refused.
     pub create: Option<bool>,
     pub author: ParticipantName,
     pub update: Bytes,
 }
 
-/// The leader's estimate of whether an update will be applied. The estimate ignores the update's Yjs clocks, which are
-/// checked separately.
+/// The leader's estimate of whether an update will be applied, or refused together with the commit that contains it.
+/// The estimate ignores the update's Yjs clocks, which are checked separately.
 #[derive(Debug, Clone, Copy)]
 pub enum Outlook {
     LikelyApplied,
@@ -58,9 +58,9 @@ impl Documents {
         Ok((push.into(), in_flight))
     }
 
-    /// Like [`Self::admit`], for an update in a commit. Does not refuse an update that depends on content that the
-    /// document lacks. The state machine checks for that later, once the commit's conditions and earlier writes have
-    /// succeeded.
+    /// Like [`Self::admit`], for an update in a commit. Does not refuse an update whose dependencies are missing from
+    /// the document. The state machine checks the dependencies later, once the commit's conditions and earlier writes
+    /// have succeeded.
     pub async fn admit_in_commit(
         &self,
         shard: &Shard,
@@ -102,7 +102,8 @@ impl Documents {
             }
             Verdict::Gap => Ok(None),
             Verdict::TooLarge { bytes } => {
-                // Request a document compaction, which frees the space of deleted content.
+                // The document is too large. Request a compaction, which frees the space of deleted content, so that a
+                // later update may fit.
                 if let Some(document) = stored.document().map_err(broken)? {
                     shard.marks().request_compaction_check((push.room, document));
                 }
@@ -127,7 +128,7 @@ async fn validate(shard: &Shard, request: PushRequest) -> Result<PushUpdate, Fau
     Ok(PushUpdate { room, path, create: create.unwrap_or(true), author, clocks, update })
 }
 
-/// Validates an update and returns its clocks.
+/// Validates a Yjs update. Returns the Yjs clocks that the update adds and those that it depends on.
 async fn check(shard: &Shard, update: &Bytes) -> Result<UpdateClocks, Fault> {
     let limit = shard.max_update_bytes();
     if update.len() > limit {
@@ -153,10 +154,10 @@ struct StoredDocumentAtPath<'a> {
 }
 
 impl StoredDocumentAtPath<'_> {
-    /// True if the update would recreate a document that was deleted or renamed from this path.
+    /// True if the update would recreate a document that used to be at this path, and was deleted or renamed.
     fn would_recreate_document(&self, update: &UpdateClocks) -> Result<bool, TableError> {
         // An update can create a document only if it starts at clock 0 for each of its Yjs clients. Most updates start
-        // at a later clock and need no further check.
+        // at a later clock, so test the clocks before reading from storage.
         if update.added.iter().any(|added| added.from > 0) || self.document()?.is_some() {
             return Ok(false);
         }

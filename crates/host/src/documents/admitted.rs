@@ -9,20 +9,21 @@
 //! Known -- a proposal fails or is doubtful, the path's document changes, too many clients --> Unknown
 //! ```
 //!
-//! While the state vector is unknown and updates are in flight, the leader proposes new updates without checking their
-//! clocks. Once no update is in flight, the leader reloads the state vector from storage.
+//! The leader's cached state vector can be unknown, for example after a failed proposal. The leader reloads it from
+//! storage once no update is in flight. Until then, the leader proposes new updates without checking their clocks.
 //!
-//! Invariant: while the leader knows the state vector, each of its clocks is at least as high as the stored clock will
-//! be after all accepted updates are applied.
+//! Invariant: while the leader knows the state vector, no clock in it is too low. Each clock is at least the value that
+//! storage will hold once all accepted updates are applied.
 
 use std::collections::HashMap;
 
 use conclave_types::limits::{MAX_DOCUMENT_BYTES, MAX_UPDATE_BYTES};
 use conclave_types::{DocumentNumber, Fit, UpdateClocks, YjsClient};
 
-/// Maximum number of Yjs client clocks that the leader caches per document. Usually only a few clients write at the
-/// same time. Above the limit, the leader clears the cache. The leader can reload the clocks from storage only when all
-/// proposed updates have finished. Until the reload, the leader proposes updates without checking their clocks.
+/// Maximum number of Yjs client clocks that the leader caches per document. The limit is rarely reached, because
+/// usually only a few clients write at the same time. Above the limit, the leader clears the cache. It can reload the
+/// clocks from storage only when no proposed update is still in flight. Until the reload, the leader proposes updates
+/// without checking their clocks.
 const MAX_CLOCKS: usize = 256;
 /// Number of bytes by which a document may exceed its size limit through updates that only delete content. Even these
 /// updates take up space until the document is next compacted. The value allows two updates of maximum size.
@@ -32,7 +33,7 @@ const MAX_DELETION_BYTES: u64 = 2 * MAX_UPDATE_BYTES as u64;
 pub trait Stored {
     type Error;
 
-    /// The document at the path.
+    /// Returns the number of the document that is stored at the path, or `None` if there is none.
     fn document(&self) -> Result<Option<DocumentNumber>, Self::Error>;
     /// Returns a Yjs client's clock in the document; 0 for an unknown client.
     fn clock(&self, document: DocumentNumber, client: YjsClient) -> Result<u64, Self::Error>;
@@ -70,7 +71,7 @@ struct Known {
 }
 
 impl Admitted {
-    /// Decides whether to propose an update of size `bytes`.
+    /// Decides whether the leader proposes a document update. `bytes` is the update's size.
     pub fn check_update<S: Stored>(
         &mut self,
         update: &UpdateClocks,
@@ -86,8 +87,9 @@ impl Admitted {
         self.decide(update, bytes, stored)
     }
 
-    /// Like [`Self::check_update`], for an update that may well be refused for other reasons. Checks only the size.
-    /// Discards the cached state vector, because the leader cannot tell whether that vector should include the update.
+    /// Like [`Self::check_update`], but checks only the size limit and not the Yjs clocks. Meant for an update in a
+    /// commit that will probably be refused, or that may have been applied already. Discards the cached state vector,
+    /// because the leader cannot tell whether that vector should include the update.
     pub fn check_size_of_uncertain_update<S: Stored>(
         &mut self,
         update: &UpdateClocks,
@@ -120,8 +122,8 @@ impl Admitted {
     }
 
     /// True if a document at its size limit may still accept the update. The update must insert no new content. An
-    /// update that deletes content is stored, so it must fit in the `MAX_DELETION_BYTES` allowed above the limit. An
-    /// update that neither inserts nor deletes is a duplicate and takes no space.
+    /// update that only deletes content still takes up space, and may take the document at most `MAX_DELETION_BYTES`
+    /// over the limit. An update that neither inserts nor deletes is a duplicate and takes no space.
     fn is_allowed_at_size_limit<S: Stored>(
         &mut self,
         update: &UpdateClocks,

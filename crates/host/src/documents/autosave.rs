@@ -5,9 +5,9 @@
 //! interval. An unedited document costs nothing.
 //!
 //! Every replica tracks which documents were edited, because any replica may become the leader. The list of edited
-//! documents exists only in memory. After all replicas restart, a document gets its next version one interval after its
-//! next edit. The list may also name a document that has been saved since, so the leader checks for unsaved updates
-//! before it saves a version ([`has_no_unsaved_updates`]).
+//! documents exists only in memory, and is lost if all replicas restart. A document then gets its next version one
+//! interval after its next edit. The list may also name a document whose edits are already saved, so the leader checks
+//! for unsaved updates before it saves a version ([`has_no_unsaved_updates`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ use crate::faults::Fault;
 use crate::shard::leadership::LeaderState;
 use crate::shard::{LeaderTask, Shard, broken};
 
-/// Default time from a document's first edit to its automatic version.
+/// Default time from the first edit after a document's latest version until the leader saves an automatic version.
 pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// Minimum time between two checks, so that versions due at about the same time are saved together.
@@ -34,7 +34,7 @@ pub fn task(interval: Duration) -> LeaderTask {
     Box::new(move |shard, leading| Box::pin(run(shard, leading, interval)))
 }
 
-/// Saves versions until this replica stops being leader.
+/// Automatically saves versions of the edited documents, until this replica stops being leader.
 async fn run(shard: Arc<Shard>, leading: Arc<LeaderState>, interval: Duration) {
     let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX);
     let saving = async {

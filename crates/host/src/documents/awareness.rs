@@ -2,15 +2,15 @@
 //! sender, for clients that open the document later. The code calls a sender a source. Payloads are kept in memory,
 //! never on disk.
 //!
-//! For awareness sent in a session, the source is the session. Two editor windows of one participant are therefore
-//! separate sources. For awareness sent in a unary call, the source is the participant.
+//! If awareness is sent in a session, the session counts as its sender. Two editor windows of one participant are
+//! therefore separate senders. If awareness is sent in a unary call, the participant counts as its sender.
 //!
 //! A session's awareness is removed when the session ends cleanly. A broken stream removes no awareness, because the
-//! session may resume. The awareness of a session that never resumes expires. After a document is renamed, awareness
-//! that was sent earlier still names the old path.
+//! session may resume. If the session never resumes, its awareness expires. Renaming a document does not update the
+//! stored awareness, which still names the old path.
 //!
-//! The leader holds the lock on the awareness state while it publishes, so subscribers see each source's payloads in
-//! order.
+//! The leader holds the lock on the awareness state while it publishes, so subscribers see the awareness updates of
+//! each sender in order.
 
 mod sources;
 
@@ -36,15 +36,15 @@ use sources::{Source, Sources};
 pub struct Awareness {
     time: Arc<ShardTime>,
     shown: Mutex<Showing>,
-    /// Wakes the task that tells subscribers about removed and expired awareness states. Used when such work is due
-    /// before the task's timer fires.
+    /// Wakes the task that tells subscribers about removed and expired awareness states. Used when the task has
+    /// something to report before its timer fires.
     due: Notify,
 }
 
 #[derive(Default)]
 struct Showing {
     sources: Sources<Shown>,
-    /// Awareness that was removed, but whose removal subscribers have not been told about yet.
+    /// Removed awareness states whose removal has not been published to subscribers yet.
     gone: Vec<(Source, Shown)>,
 }
 
@@ -62,8 +62,8 @@ impl Awareness {
         Awareness { time, shown: Mutex::default(), due: Notify::new() }
     }
 
-    /// Returns a document's current awareness, as events. A subscriber may receive some of the same events again as
-    /// live events.
+    /// Returns the current Yjs awareness states of a document, as events. A subscriber that gets this snapshot may
+    /// receive some of the same events again from its subscription.
     pub fn snapshot(&self, room: RoomUid, document: DocumentNumber) -> Vec<Arc<PublishedEvent>> {
         let now = self.time.stamp();
         let shown = self.shown.lock();
@@ -83,7 +83,7 @@ impl Awareness {
         }
     }
 
-    /// Drops the awareness of a deleted room without notifying viewers.
+    /// Drops the Yjs awareness states of a deleted room's documents, without notifying their subscribers.
     pub fn forget_room(&self, room: RoomUid) {
         self.shown.lock().sources.forget_room(room);
     }
@@ -118,8 +118,8 @@ impl Awareness {
         let (leaves, bytes) = (payload.is_empty(), payload.len());
         let event = Arc::new(published(now, source, &path, participant, session, payload));
         let mut showing = self.shown.lock();
-        // First publish the pending removals of awareness states, because those states were removed before this payload
-        // was sent.
+        // Some awareness states may have been removed earlier without their subscribers being told yet. Publish those
+        // removals before this payload, to keep the events in order.
         showing.publish_removals(hub, now);
         if leaves {
             showing.sources.hide(source);
@@ -148,8 +148,8 @@ impl Awareness {
         showing.sources.next()
     }
 
-    /// Tells a document's subscribers whenever a sender's awareness is removed or expires. Runs until the future is
-    /// dropped.
+    /// Notifies a document's subscribers whenever a client's Yjs awareness state is removed or expires. Runs until the
+    /// future is dropped.
     pub async fn run(&self, hub: &Hub) {
         loop {
             let next = self.publish_removals_and_expiries(hub);
@@ -211,8 +211,8 @@ fn awareness_source_id(session: Option<SessionId>, participant: &ParticipantName
     match session {
         Some(session) => awareness_source_id_of_session(session),
         None => {
-            // The hash may differ between hosts and between releases, because awareness exists only in this leader's
-            // memory.
+            // This hash may differ between hosts and between releases. That is harmless, because the hash only
+            // identifies awareness in this leader's memory.
             let mut hasher = DefaultHasher::new();
             participant.as_str().hash(&mut hasher);
             hasher.finish()

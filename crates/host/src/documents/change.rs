@@ -1,14 +1,15 @@
 //! Applies edits from clients that have no CRDT library: the leader generates the Yjs update for them.
 //!
-//! In Yjs, a client id and clock must never identify two different updates. Three rules ensure this:
+//! Yjs requires that two different updates never use the same pair of client id and clock. The leader follows three
+//! rules to ensure this:
 //!
-//! - The leader picks a new random Yjs client id for each document and each period of leadership.
+//! - The leader picks a separate random Yjs client id for each document, and picks new ids each time it becomes leader.
 //! - The leader makes one edit per document at a time.
 //! - If the leader does not learn whether an edit was applied, it stops using that edit's Yjs client id.
 //!
-//! Two documents never share one of these Yjs client ids. The room recognizes a copy of a deleted or renamed document
-//! by the Yjs client ids in the copy ([`conclave_room::read::is_copy_of_former_document`]). With a shared id, the room
-//! would mistake an old copy of one document for a copy of the other.
+//! The leader never uses the same Yjs client id in two documents. The room recognizes a copy of a deleted or renamed
+//! document by the Yjs client ids in the copy ([`conclave_room::read::is_copy_of_former_document`]). With a shared id,
+//! the room would mistake an old copy of one document for a copy of the other.
 
 use std::sync::Arc;
 
@@ -37,8 +38,9 @@ pub struct ChangeRequest {
     pub change: Change,
 }
 
-/// An edit that the leader is proposing. No other edit of the document can start until this value is dropped. If the
-/// value is dropped before the edit's outcome is known, the leader stops using the edit's Yjs client id.
+/// An edit that the leader has made to a document on a caller's behalf, and is now proposing. No other such edit of the
+/// document can start until this value is dropped. If the value is dropped before the edit's outcome is known, the
+/// leader uses a new Yjs client id for its next edit.
 pub struct PendingChange {
     pub operation: conclave_room::Operation,
     pushing: Option<InFlightUpdate>,
@@ -46,7 +48,7 @@ pub struct PendingChange {
 }
 
 impl PendingChange {
-    /// Records the change's outcome.
+    /// Records the outcome of the proposed edit, and lets the next edit of the document start.
     pub fn settled(mut self, outcome: &Outcome) {
         let Some(pushing) = self.pushing.take() else { return };
         pushing.settled(outcome);
@@ -61,14 +63,14 @@ impl Drop for PendingChange {
     }
 }
 
-/// Result of preparing a change.
+/// Result of turning a requested document change into a Yjs update.
 pub enum Prepared {
     Propose(Box<PendingChange>),
     /// The change has no effect. Contains the document's current revision.
     Same(u64),
 }
 
-/// Generates the Yjs update for a change from the document's current content.
+/// Reads the document's current content, and generates the Yjs update that makes the requested change.
 pub async fn prepare(shard: &Arc<Shard>, leading: &LeaderState, changing: ChangeRequest) -> Result<Prepared, Fault> {
     let ChangeRequest { room, path, create, author, change } = changing;
     let mut writer = leading.documents.writer(room, &path).lock_owned().await;
@@ -100,8 +102,8 @@ fn update(whole: &DocumentReader, client: YjsClient, change: &Change) -> Result<
     })
 }
 
-/// Returns the Yjs client id with which the leader edits this document. If the id last used at this path belongs to
-/// another document, this function picks a new random id. Ids have 32 bits, as in Yjs.
+/// Returns the Yjs client id with which the leader edits this document. Reuses the id in `writer` if it was chosen for
+/// the same document, and otherwise picks a new random id. Ids have 32 bits, as in Yjs.
 pub(super) fn client(writer: &mut Writer, document: DocumentNumber) -> Result<YjsClient, Fault> {
     if let Some(known) = writer.as_ref().filter(|known| known.document == document) {
         return Ok(known.client);

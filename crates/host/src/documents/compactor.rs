@@ -7,13 +7,13 @@
 //! document's content, so no event is published.
 //!
 //! A crash cannot leave a document half compacted, because the only write is one atomic batch. A crash loses only the
-//! in-memory list of documents to check, and later updates fill that list again. A scan, called a sweep, finds the
-//! leftover data of deleted documents. A sweep runs whenever the shard starts, and finishes the work of any interrupted
-//! sweep.
+//! in-memory list of documents that may need compaction; a document's next update puts it on the list again. A scan,
+//! called a sweep, removes the leftover data of deleted documents. A sweep runs whenever the shard starts, and so also
+//! finishes the work of a sweep that a crash interrupted.
 //!
-//! A shard compacts one document at a time, and a host compacts at most one document per core. Each document is
-//! compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged. The only cost is
-//! that its readers download more data.
+//! A shard compacts one document at a time, and a host compacts at most one document per core at a time. Each document
+//! is compacted at most once per [`MIN_INTERVAL`]. A document that cannot be compacted is left unchanged, which only
+//! makes its readers download more data.
 
 mod compaction;
 mod sweep;
@@ -30,13 +30,13 @@ use crate::shard::Shard;
 
 use compaction::{Compacted, compact};
 
-/// Minimum time between two compactions of a document, or between two scans for the data of deleted documents. All
-/// requests that arrive during this time are served by one later run.
+/// Minimum time between two compactions of a document, or between two scans for the data of deleted documents. If
+/// several compactions or scans are requested during this time, only one runs afterwards.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of documents whose failed compaction is remembered.
 const MAX_FAILED: usize = 1_024;
 
-/// Compacts documents and removes the leftover data of deleted documents. Runs until the future is dropped.
+/// Compacts documents, and removes the stored content of deleted documents. Runs until the future is dropped.
 pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     let mut compactor = Compactor { shard, clock, cooldowns: BTreeMap::new(), failed: HashMap::new() };
     compactor.sweep().await;
@@ -51,15 +51,15 @@ pub async fn run(shard: Arc<Shard>, clock: Arc<dyn Clock>) {
     }
 }
 
-/// A job of the document compactor that runs at most once per [`MIN_INTERVAL`].
+/// A job of the document compactor. The same job runs at most once per [`MIN_INTERVAL`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Task {
     Compact(DocumentKey),
     Sweep,
 }
 
-/// The pause after a task has run. `until` is the end of the pause on the monotonic clock. `wanted` is true if the task
-/// was requested again during the pause.
+/// The pause during which a task that has just run may not run again. `until` is the end of the pause on the monotonic
+/// clock. `wanted` is true if the task was requested again during the pause.
 #[derive(Debug, Clone, Copy)]
 struct Cooldown {
     until: Duration,
@@ -76,7 +76,8 @@ struct Compactor {
 }
 
 impl Compactor {
-    /// Waits until new work is requested, or until a deferred task may run because its cooldown has ended.
+    /// Waits until new work is requested, or until a postponed task may run because the required pause since its last
+    /// run (its cooldown) has ended.
     async fn next_work(&mut self) -> Work {
         loop {
             let now = self.clock.monotonic();
@@ -98,8 +99,8 @@ impl Compactor {
         }
     }
 
-    /// Removes the cooldowns that have ended. Returns the tasks that were requested during those cooldowns and may now
-    /// run.
+    /// Removes the cooldowns that have ended. A cooldown is the pause before a task may run again. Returns the tasks
+    /// that were requested during those cooldowns and may now run.
     fn expired(&mut self, now: Duration) -> Work {
         let mut work = Work::default();
         self.cooldowns.retain(|task, rest| {
@@ -116,8 +117,8 @@ impl Compactor {
         work
     }
 
-    /// If the task's pause since its last run has ended, starts a new pause and returns true. If the pause has not
-    /// ended, defers the task to the end of the pause and returns false.
+    /// Enforces a pause (cooldown) between two runs of a task. If the task may run now, starts its next cooldown and
+    /// returns true. Otherwise defers the task until the cooldown ends, and returns false.
     fn start_task_or_defer_until_cooldown_ends(&mut self, task: Task) -> bool {
         let now = self.clock.monotonic();
         match self.cooldowns.get_mut(&task) {
@@ -138,8 +139,8 @@ impl Compactor {
             Ok(None) => return,
             Err(reason) => return error!(shard = self.shard.id().0, %reason, "cannot check a document's update count"),
         };
-        // After a failed compaction, retry only once the document has twice as many updates. The data that could not be
-        // merged is still in the document, so an earlier retry would probably fail again.
+        // After a failed compaction, retry only once the document has twice as many updates as at the failure. The data
+        // that could not be merged is still in the document, so an earlier retry would probably fail again.
         if self.failed.get(&key).is_some_and(|failed| updates < 2 * failed)
             || !self.start_task_or_defer_until_cooldown_ends(Task::Compact(key))
         {

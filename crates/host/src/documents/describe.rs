@@ -71,8 +71,8 @@ fn json(whole: &DocumentReader, source: &Source) -> Result<Arc<str>, Fault> {
     Ok(value.to_string().into())
 }
 
-/// Returns one page of the documents that the caller may open. Other documents are skipped, so filling one page may
-/// scan all documents of the room. The page token never reveals the path of a skipped document.
+/// Returns one page of the documents that the caller may open. Other documents are skipped, so the function may have to
+/// scan all documents of the room to fill one page. The page token never reveals the path of a skipped document.
 pub async fn list(
     shard: &Shard,
     room: RoomUid,

@@ -23,7 +23,8 @@ pub struct Edited {
 }
 
 impl Edited {
-    /// Records the document updates among `effects`. Runs on the apply thread for every update.
+    /// Marks each document that `effects` update as edited. Every document update passes through this method, on the
+    /// thread that applies log entries.
     pub fn note(&self, effects: &[Effect]) {
         let mut noted = None;
         for effect in effects {
@@ -42,7 +43,7 @@ impl Edited {
         }
     }
 
-    /// Waits until an edit adds a document to the previously empty set of edited documents.
+    /// Waits until the set of edited documents changes from empty to non-empty.
     pub async fn noted(&self) {
         self.wake.notified().await;
     }
@@ -51,7 +52,8 @@ impl Edited {
         self.documents.lock().values().min().copied()
     }
 
-    /// Removes and returns the documents whose first edit was at or before `time`.
+    /// Returns the documents whose first edit since their last saved version was at or before `time`, and stops
+    /// tracking them.
     pub fn take_documents_with_first_edit_at_or_before(&self, time: Timestamp) -> Vec<DocumentKey> {
         let mut noted = self.documents.lock();
         let due: Vec<_> = noted.iter().filter(|(_, first)| **first <= time).map(|(key, _)| *key).collect();

@@ -1,9 +1,9 @@
 //! Computes the updates that a client is missing when it opens a document.
 //!
-//! This replica's compacted state of the document, the later updates, and their clocks are all read from one snapshot
-//! of the store. No Yjs document is loaded. The client gets the part of the compacted state that its state vector does
-//! not cover. It also gets each later update that it is missing, as a whole. The work runs in the calling task for a
-//! small document, and on the worker pool for a larger one.
+//! The code reads one snapshot of the store: the document's compacted state (its older updates, merged into one), the
+//! later updates, and their clocks. No Yjs document is loaded. The client gets the part of the compacted state that the
+//! client's state vector does not cover. If the client lacks any part of a later update, it gets that whole update. The
+//! work runs in the calling task for a small document, and on the worker pool for a larger one.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! Finds work for the document compactor in applied log entries.
+//! Watches the applied log entries to find documents that the compactor should check.
 //!
 //! This code runs for every update on the thread that applies log entries, so it only counts updates and bytes. When a
-//! document has collected enough new updates or bytes, the document is marked for the compactor to check. The marks are
-//! lost in a restart, and a document is not marked if too many others are. In both cases, later updates mark the
-//! document again.
+//! document has collected enough new updates or bytes, the document is marked for the compactor to check. A document
+//! can miss this check, because a restart loses all marks and the number of marked documents is limited. In both cases,
+//! later updates mark the document again.
 
 use std::collections::{HashMap, HashSet};
 
@@ -12,12 +12,13 @@ use conclave_types::{DocumentNumber, RoomUid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Number of new updates after which the compactor checks whether a document needs compaction. This number is at most
-/// an eighth of the update count at which a document is compacted.
+/// Number of new updates after which the compactor checks whether a document needs compaction. A document needs
+/// compaction only once it has at least eight times this many updates.
 const LOOK_UPDATES: u32 = 512;
 const LOOK_BYTES: usize = 8 << 10;
-/// Limit on two collections of documents: those whose new updates are being counted, and those that wait for the
-/// compactor. When the first is full, all counts are reset. When the second is full, no further document is added.
+/// Maximum number of documents whose new updates are being counted, and also of documents that wait for the compactor.
+/// When the counted documents reach the limit, all counts are reset. When the waiting documents reach it, no further
+/// document is added to them.
 const MAX_MARKED: usize = 16_384;
 
 pub type DocumentKey = (RoomUid, DocumentNumber);
@@ -59,8 +60,8 @@ impl Work {
 }
 
 impl Marks {
-    /// Records the work that `effects` create for the compactor. The log entries that caused the effects must already
-    /// be applied and readable in the store.
+    /// Notes the work that `effects` cause for the document compactor: updated documents to check, and deleted data to
+    /// remove. The log entries that caused the effects must already be applied and readable in the store.
     pub fn mark(&self, effects: &[Effect]) {
         let mut marked = None;
         let mut is_work = false;
@@ -85,15 +86,17 @@ impl Marks {
         }
     }
 
-    /// Asks the compactor to check a document, however few updates it has accumulated.
+    /// Asks the compactor to check whether a document needs compaction, even if the document has only a few new
+    /// updates.
     pub fn request_compaction_check(&self, document: DocumentKey) {
         if self.marked.lock().ripen(document) {
             self.wake.notify_one();
         }
     }
 
-    /// Asks the compactor to scan for leftover data of deleted documents. Called after a snapshot has replaced the
-    /// replica's state. A document that this replica has compacted may no longer exist in the new state.
+    /// Asks the document compactor to scan for leftover data of deleted documents. Called after a Raft snapshot has
+    /// replaced the replica's state, because the new state may lack a document whose compacted data this replica still
+    /// stores.
     pub fn request_scan_for_leftover_data(&self) {
         self.marked.lock().dropped = true;
         self.wake.notify_one();

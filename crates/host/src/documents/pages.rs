@@ -17,18 +17,19 @@ use crate::faults::Fault;
 
 /// Minimum page size. Each page costs one call, so smaller pages would need too many calls.
 const MIN_PAGE_BYTES: usize = 1 << 10;
-/// Maximum size of the JSON that a host caches between pages: twice the maximum document size. A document's JSON
-/// exceeds this size only if it contains many escape sequences. The host generates oversized JSON again for each page.
+/// Maximum size of the document JSON that a host caches between the requests for its pages: twice the maximum document
+/// size. A document's JSON exceeds this size only if it contains many escape sequences. Such JSON is not cached, so the
+/// host generates it again for each page.
 const MAX_KEPT_BYTES: usize = 64 << 20;
 
-/// The requested part of the JSON.
+/// The part of a document's JSON that a client requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// The entire JSON, for a client that may not support paging.
+    /// The entire JSON in one response. Used for clients that might not support paging.
     Whole,
     /// The first page, of at most `bytes`.
     First { bytes: usize },
-    /// A later page, starting at `offset` in the document's JSON as of `revision`.
+    /// A later page of at most `bytes`. It starts at `offset` in the JSON that the document had at `revision`.
     Next { bytes: usize, offset: usize, revision: Revision },
 }
 
@@ -56,7 +57,7 @@ impl Part {
         parsed.ok_or_else(invalid_page_token_error)
     }
 
-    /// Returns the requested revision of the document; `None` means the current one.
+    /// Returns the document revision that the requested page must come from. `None` means the current revision.
     pub fn revision(self) -> Option<Revision> {
         match self {
             Part::Next { revision, .. } => Some(revision),

@@ -13,16 +13,16 @@ use super::admitted::Admitted;
 /// no update waiting to be applied.
 const MAX_PATHS: usize = 1_024;
 
-/// Maximum number of cached Yjs client ids that the leader uses for its own edits. At the limit, the leader evicts the
-/// id of every document that it is not editing right now.
+/// Maximum number of documents for which the leader caches a Yjs client id for its own edits. At the limit, the leader
+/// evicts the ids of all documents that it is not editing right now.
 const MAX_WRITERS: usize = 1_024;
 
-/// The Yjs client id under which the leader generates updates for the document at one path. `None` if the leader did
-/// not learn whether its last update was applied.
+/// The Yjs client id under which the leader generates updates for the document at one path. `None` if the leader must
+/// pick a new id, for example because it does not know whether its last update was applied.
 pub type Writer = Option<LeaderYjsClientId>;
 
-/// A Yjs client id that the leader uses for its own edits, and the document that the id belongs to. A later document at
-/// the same path gets a new id.
+/// A Yjs client id that the leader uses for its own edits of one document, together with that document's number. If a
+/// new document is later created at the same path, the leader uses a new client id.
 #[derive(Debug, Clone, Copy)]
 pub struct LeaderYjsClientId {
     pub(super) document: DocumentNumber,
@@ -41,9 +41,9 @@ type Writers = HashMap<(RoomUid, DocumentPath), Arc<tokio::sync::Mutex<Writer>>>
 type Paths = HashMap<(RoomUid, DocumentPath), Arc<Mutex<Admitted>>>;
 
 impl Documents {
-    /// Discards the cached state vector of each path whose document was renamed or deleted. The leader uses cached
-    /// state vectors only to refuse updates early. The state machine checks every update again when it applies the
-    /// update.
+    /// Discards the cached state vector of each path whose document was renamed or deleted. An outdated cache cannot
+    /// let a bad update through: the leader uses the cache only to refuse updates early, and the state machine checks
+    /// every update again.
     pub fn follow(&self, effects: &[Effect]) {
         for effect in effects {
             match effect {
@@ -60,8 +60,8 @@ impl Documents {
         }
     }
 
-    /// Returns the state vector that the document at `path` will have once its proposed updates are applied. All
-    /// callers that pass the same path share the returned value.
+    /// Returns the leader's tracker for the document at `path`. The tracker holds the state vector that the document
+    /// will have once its proposed updates are applied. All callers that pass the same path share one tracker.
     pub(super) fn at(&self, room: RoomUid, path: &DocumentPath) -> Arc<Mutex<Admitted>> {
         let mut paths = self.paths.lock();
         let key = (room, path.clone());
@@ -76,8 +76,8 @@ impl Documents {
         paths.entry(key).or_default().clone()
     }
 
-    /// Returns the Yjs client id that the leader uses for its own edits of a path, behind a lock that all callers
-    /// share.
+    /// Returns the lock that holds the Yjs client id with which the leader itself edits the document at `path`. All
+    /// callers get the same lock for one path.
     pub(super) fn writer(&self, room: RoomUid, path: &DocumentPath) -> Arc<tokio::sync::Mutex<Writer>> {
         let mut writers = self.writers.lock();
         let key = (room, path.clone());

@@ -1,13 +1,13 @@
 //! Restores a document to an earlier version by pushing ordinary Yjs updates.
 //!
-//! The leader generates these updates in the same way as its other edits ([`super::change`]). It uses its own Yjs
-//! client id, and makes one edit per document at a time. The leader first saves the current content as a version, so
-//! that the restore can be undone.
+//! The leader generates these updates in the same way as for other server-side edits ([`super::change`]). It uses its
+//! own Yjs client id, and makes one edit per document at a time. The leader first saves the current content as a
+//! version, so that the restore can be undone.
 //!
 //! A restore that exceeds the update size limit is pushed in parts, and concurrent readers may see a partial result. If
 //! leadership is lost between two parts, retrying the request completes the restore. The retry compares the current
-//! content with the version to find the remaining work. Only the last part carries the request id, so a retry never
-//! takes an unfinished restore for a finished one.
+//! content with the version to find the remaining work. Only the last part carries the request id, so the id is
+//! recorded as done only when the restore is complete.
 
 use std::sync::Arc;
 
@@ -95,8 +95,8 @@ pub async fn restore(
     let found = find(shard, room, &restoring.path)?;
     let document = found.ok_or_else(|| Fault::document_not_found(restoring.path.as_str()))?;
     let client = client(&mut writer, document.number)?;
-    // Take the leader's Yjs client id for this path out of the cache while the restore runs. The id returns to the
-    // cache only if all updates of the restore were applied.
+    // Take the leader's Yjs client id for this document out of the cache while the restore runs. Put the id back only
+    // if all updates of the restore were applied. After a failure, the leader must not reuse the id.
     let used = writer.take();
     let response = restoring.run(&document, &wanted, client).await?;
     *writer = used;
@@ -104,8 +104,9 @@ pub async fn restore(
 }
 
 impl RestoreContext<'_> {
-    /// Returns the first attempt's stored result if this request is a retry. The restore checks for a retry before
-    /// anything else, because other clients may have edited the document since the first attempt.
+    /// Returns the first attempt's stored result if this request is a retry. Called before all other steps of a
+    /// restore. Other clients may have edited the document since the first attempt, and a retry must not revert their
+    /// edits.
     fn stored_result_of_retry(&self) -> Result<Option<v1::RestoreDocumentResponse>, Fault> {
         let Some(request_id) = &self.request_id else { return Ok(None) };
         let (tables, group) = (self.shard.tables(), self.shard.group_id());

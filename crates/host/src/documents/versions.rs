@@ -20,7 +20,8 @@ use crate::fields;
 use crate::shard::{Shard, broken};
 
 /// Builds the operation that saves a version of a document. The version holds the content that the document has when
-/// the operation is applied. The version's recorded size is measured earlier, during this call.
+/// the operation is applied. The size recorded for the version is measured now, so it may differ from the size of that
+/// content.
 pub fn build_create_version_operation(
     shard: &Shard,
     room: RoomUid,
@@ -36,8 +37,8 @@ pub fn build_create_version_operation(
     }
     let bytes = match find(shard, room, &path)? {
         Some(document) => DocumentReader::of(shard, room, document.number).header()?.bytes(),
-        // Do not fail here. The state machine decides whether the document is really missing when it applies the
-        // operation.
+        // The document was not found, but do not fail here. The state machine decides whether the document is really
+        // missing when it applies the operation.
         None => 0,
     };
     Ok(Operation::CreateVersion(CreateVersion { room, path, label, automatic: false, bytes }))
@@ -166,8 +167,8 @@ impl DocumentReader {
     }
 
     /// Returns the document's content at `revision`, as a compacted state and the updates after it. Returns `None` if
-    /// this replica has not reached `revision`. Also returns `None` if the compacted state already includes newer
-    /// updates.
+    /// this replica has not reached `revision`, or if the compacted state already includes updates newer than
+    /// `revision`.
     pub fn content_at_room_revision(&self, revision: Revision) -> Result<Option<DocumentContent>, Fault> {
         let header = self.header()?;
         let has_changed = header.document.revision > revision;

@@ -4,9 +4,9 @@
 //! subscribers are encoded. Each change is encoded once, even if several kinds of subscription receive it. Each
 //! subscriber is woken once per batch of changes.
 //!
-//! A change in a room without subscribers costs only two lookups, to find that no event channel has a subscriber. Any
-//! other change costs one encoding, one copy of the payload, and one pointer for each event channel that carries the
-//! change.
+//! A change in a room without subscribers costs only two lookups, which find that the room has no subscriber. Any other
+//! change costs one encoding and one copy of the payload. It also costs one pointer for each event channel through
+//! which subscribers receive it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -73,7 +73,7 @@ fn channel_for_change(kind: &ChangeKind) -> Channel {
     }
 }
 
-/// Returns the event for a change, or one event per part of a large update.
+/// Converts a change to the event to publish. A large document update becomes several events, one for each part.
 fn published(change: &Change) -> impl Iterator<Item = Arc<PublishedEvent>> {
     let about = about(&change.kind);
     encoded(change).into_iter().map(move |event| {
@@ -102,7 +102,7 @@ pub fn about(kind: &ChangeKind) -> EventSubject {
     }
 }
 
-/// Encodes the events that subscribers receive for a change.
+/// Encodes the events that subscribers receive for one change in a room, such as a posted message or a document update.
 fn encoded(change: &Change) -> Vec<EncodedEvent> {
     let Change { revision, time, participant, kind, .. } = change;
     match kind {
@@ -130,7 +130,8 @@ fn encoded(change: &Change) -> Vec<EncodedEvent> {
     }
 }
 
-/// Encodes the event of a change. Returns `None` for messages and document updates, which have their own encoders.
+/// Encodes a room change as the event that subscribers receive. Returns `None` for messages and document updates, which
+/// have their own encoders.
 pub fn small(
     revision: Revision,
     time: Option<Timestamp>,
@@ -188,7 +189,7 @@ pub mod tests {
         assert_eq!(batch.events().expect("events")[0].kind, Some(Kind::QueueChange(told)));
     }
 
-    /// Builds the effect that apply emits for a document update.
+    /// Builds the effect that the state machine emits when it applies a document update.
     pub fn document_updated_effect(room: RoomUid, document: u32, time: Timestamp, bytes: usize) -> Effect {
         Effect::Changed(Change {
             room,

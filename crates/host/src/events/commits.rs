@@ -10,12 +10,14 @@ use crate::faults::Fault;
 use crate::shard::tables::SnapshotTables;
 use crate::shard::{Shard, broken};
 
-/// Finds the commits to which revisions belong. For ascending revisions, it reads storage at most once per commit.
+/// Finds the commit that contains a given revision. If revisions are looked up in ascending order, storage is read at
+/// most once per commit.
 pub struct CommitLookup<'a> {
     tables: &'a SnapshotTables,
     group: GroupId,
     room: RoomUid,
-    /// The revision of the last read, and the first commit that ends at or after that revision.
+    /// Cache of the last storage read: the revision that was looked up, and the first commit that ends at or after that
+    /// revision.
     last_read: Option<(Revision, Option<CommitSpan>)>,
 }
 
@@ -35,8 +37,9 @@ impl<'a> CommitLookup<'a> {
         Ok(next.filter(|next| next.first <= revision).map(|commit| commit.last).unwrap_or_default())
     }
 
-    /// Reads a page of the selected entry changes after revision `after`. Exceeds `limits` as far as needed to end the
-    /// page with a whole commit. Returns the events and the revision up to which the changes were read.
+    /// Reads a page of the changes after revision `after` to the key-value entries that `selector` matches. If `limits`
+    /// would end the page inside a commit, reads on to the end of that commit. Returns the events and the revision up
+    /// to which the changes were read.
     pub fn entry_changes(
         &mut self,
         view: &StateView<'_, SnapshotTables>,

@@ -1,8 +1,8 @@
 //! Sends ephemeral messages, which pass through the leader's in-memory event hub and are never stored.
 //!
 //! A message is encoded once and buffered once, regardless of the number of subscribers. For each subscriber, the hub
-//! checks one flag, and wakes the subscriber's stream if that stream is idle. For example, sending 4,000 messages of
-//! 100 bytes to 100 subscribers costs:
+//! checks a flag that says whether the subscriber's stream is idle, and if so wakes the stream. For example, sending
+//! 4,000 messages of 100 bytes to 100 subscribers costs:
 //!
 //! - 400,000 flag checks of a few ns each, and at most as many wake-ups;
 //! - 4,000 encodings, each of which copies the message twice.
@@ -10,7 +10,7 @@
 //! Each subscriber's own task copies the 100 bytes into its outgoing frame, without holding a lock. A subscriber that
 //! does not read costs only its entry in the list of subscribers.
 //!
-//! A message with named recipients reaches only the participants that were present in the room when it was sent. The
+//! A message with named recipients reaches only those recipients that were present in the room when it was sent. The
 //! messages of one session arrive in order. Messages of different senders have no defined order.
 
 use std::sync::Arc;

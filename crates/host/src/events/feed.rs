@@ -1,18 +1,19 @@
 //! Feeds. A feed delivers a room's events to one subscriber.
 //!
-//! A feed first registers with the leader's event hub, which buffers recent events in memory. Next, the feed reads the
-//! events that the subscriber has missed from storage. The feed sends the `Live` marker to say that the subscriber has
+//! A feed first registers with the leader's event hub, which buffers recent events in memory. Next, the feed reads from
+//! storage the events that the subscriber has missed. The feed sends the `Live` marker to say that the subscriber has
 //! caught up, and continues with events from the hub. If the hub evicts events before the feed has read them, the feed
-//! reads from storage again. The hub therefore keeps only a position for each subscriber, and a slow subscriber never
-//! blocks another.
+//! reads from storage again. So the hub never waits for a slow subscriber, and keeps only a read position for each
+//! subscriber.
 //!
-//! Whenever the subscriber's stream has capacity, it pulls one element (a batch of events or a marker) from the feed. A
-//! pull never waits. A pull returns about 64 KiB of events, and needs a few reads per event. It returns more if one
-//! event is larger, or to include all events of a commit.
-//! Slow work, such as reading a large document, runs in a background task that wakes the stream when it is done.
+//! Whenever the subscriber's stream has capacity, it pulls one element from the feed: a batch of events, or a `Gap` or
+//! `Live` marker. A pull never waits, and needs only a few reads per event. A batch holds about 64 KiB of events. It is
+//! larger if a single event is larger, or if the events of one commit would otherwise be split. Slow work, such as
+//! reading a large document, runs in a background task that wakes the stream when it is done.
 //!
-//! A live event is encoded once for all subscribers. For each subscriber, the event then costs one shared pointer, and
-//! one copy of its bytes into the outgoing frame. Catching up costs one storage read and one encoding per event.
+//! A new event is encoded once for all subscribers that have caught up. For each such subscriber, the event then costs
+//! one shared pointer, and one copy of its bytes into the outgoing frame. A subscriber that is still catching up costs
+//! one storage read and one encoding per event.
 //!
 //! ```text
 //! CatchingUp -- storage has no more --> Live -- unread events evicted --> CatchingUp (no second `Live`)
@@ -51,7 +52,7 @@ pub use turns::DocumentMemoryPermits;
 /// The kind of events that a feed delivers.
 #[derive(Debug, Clone)]
 pub enum Subject {
-    /// Events of the whole room. An empty `topics` selects all topics that the claims allow.
+    /// Events of the whole room. If `topics` is empty, selects all kinds of event that the caller's token may read.
     Room {
         topics: Vec<v1::Topic>,
     },
@@ -75,7 +76,7 @@ pub enum Subject {
 
 /// An open feed of events for one subscriber.
 pub struct Feed {
-    /// True once the `Live` marker was sent.
+    /// True once the subscriber was sent the `Live` marker, which says that it has received all past events.
     live: bool,
     kind: Kind,
 }
@@ -150,7 +151,8 @@ pub async fn open_with_shared_document_permits(
 }
 
 impl Feed {
-    /// Returns the next batch of events or marker, if one is ready. An error ends the subscription.
+    /// Returns the subscription's next message, if one is ready: a batch of events, a `Gap` (events were missed) or a
+    /// `Live` (the subscriber has caught up). An error ends the subscription.
     pub fn next(&mut self) -> Result<Option<Element>, Fault> {
         let next = match &mut self.kind {
             Kind::Room(feed) => feed.next(),
@@ -159,9 +161,9 @@ impl Feed {
             Kind::Participants(feed) => feed.next(),
             Kind::Document(feed) => feed.next(),
             Kind::State(feed) => feed.next(),
-            // Return early, so that a subscription to queue deliveries is never marked as live (caught up). The session
-            // delays replies until live subscriptions have sent their events. Deliveries are not part of the room's
-            // history, so replies need not wait for them.
+            // Return early, so that a subscription to queue deliveries is never marked as live (caught up). A live
+            // subscription would delay the session's replies until it has sent its events. Replies need not wait for
+            // deliveries, because deliveries are not part of the room's history.
             Kind::Deliveries(feed) => return feed.next(),
         }?;
         self.live |= matches!(&next, Some(Element { body: ElementBody::Live(_), .. }));
@@ -174,7 +176,7 @@ impl Feed {
         self.live
     }
 
-    /// True if [`Feed::next`] may have an element. Cheap to call.
+    /// True if [`Feed::next`] may have something to deliver, such as a batch of events. Cheap to call.
     pub fn is_pending(&self) -> bool {
         match &self.kind {
             Kind::Room(feed) => feed.is_pending(),
@@ -205,8 +207,8 @@ impl Feed {
         if let Kind::Deliveries(feed) = self.kind { Some(feed) } else { None }
     }
 
-    /// Lets a queue consumer hold `events` more unacknowledged deliveries at once. Other kinds of subscription ignore
-    /// the call, because only the client's reading speed limits them.
+    /// Raises a queue consumer's limit on unacknowledged deliveries by `events`. Other kinds of subscription ignore the
+    /// call, because they have no such limit: they send events as fast as the client reads them.
     pub fn credit(&self, events: u32) {
         if let Kind::Deliveries(feed) = &self.kind {
             feed.widen(events);

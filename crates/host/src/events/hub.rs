@@ -12,14 +12,16 @@
 //! joins the channel and then reads storage: events from before the join are in storage, and later events are in the
 //! ring buffer. An event may be in both places; the listener recognises the duplicate by its revision.
 //!
-//! A ring buffer has limits on the number of events and on their total size. Publishing costs:
+//! A ring buffer has limits on the number of events and on their total size. Publishing an event has the following
+//! costs:
 //!
-//! - one append per channel, regardless of the number of listeners;
+//! - one append to each channel's ring buffer, regardless of the number of listeners;
 //! - one wake-up per idle listener;
-//! - one comparison per listener for each evicted event that is not in storage, to count the event as lost.
+//! - one comparison per listener whenever the buffer evicts an event that is not in storage, to see whether the
+//!   listener has lost that event.
 //!
-//! For changes of the key-value state, [`pacer`] may delay the wake-up of listeners. The events themselves are readable
-//! at once, so a session that must send them before a reply does not wait.
+//! For changes of the key-value state, [`pacer`] may delay the wake-up of listeners. Only the wake-up is delayed: the
+//! events can be read at once. So a session that must send these events before a reply is not held up.
 
 mod pacer;
 mod wake;
@@ -35,7 +37,8 @@ use tokio::sync::Notify;
 
 use pacer::Pacer;
 
-/// Limits on the number and the total size of the recent events that a channel keeps in memory for slow listeners.
+/// Limits on the number and the total size of the recent events that the hub keeps in memory for slow listeners. The
+/// limits apply to each event source, such as a document.
 pub const RING_EVENTS: usize = 8_192;
 pub const RING_BYTES: usize = 4 << 20;
 
@@ -75,7 +78,8 @@ pub enum EventSubject {
 pub struct PublishedEvent {
     /// The event's revision; zero if it is not part of the room's history.
     pub revision: Revision,
-    /// Last revision of the commit that caused the event, if that commit took several revisions; otherwise zero.
+    /// Last revision of the commit (an atomic group of writes) that caused the event, if the commit spans several
+    /// revisions; otherwise zero.
     pub commit_revision: Revision,
     /// The session that caused the event; that session does not receive it.
     pub origin: Option<SessionId>,
@@ -98,7 +102,7 @@ pub enum Audience {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ParticipantUid(pub [u8; 16]);
 
-/// An attached participant, as a receiver of messages.
+/// Identifies an attached participant as the recipient of messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Holder {
     pub uid: ParticipantUid,
@@ -110,15 +114,15 @@ pub struct Holder {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Listener {
     Session(SessionId),
-    /// A server stream for a participant that was attached without a session.
+    /// A server-streaming call that listens for a participant who joined the room without a session.
     Participant(ParticipantUid),
     /// A server stream that is not tied to any participant.
     Anonymous,
 }
 
 impl PublishedEvent {
-    /// Returns the revision up to which a listener has all events after receiving this event. For an event of a commit,
-    /// that is the commit's last revision, because a listener receives all events of a commit together.
+    /// Returns the revision up to which a listener is up to date once it has received this event. If the event belongs
+    /// to a commit, this is the commit's last revision, because a listener receives all events of a commit together.
     pub fn cursor(&self) -> Revision {
         self.revision.max(self.commit_revision)
     }
@@ -161,7 +165,8 @@ impl Ring {
         self.first + self.events.len() as u64
     }
 
-    /// Appends an event. Calls `left` with the position and value of each evicted event.
+    /// Appends an event to the ring buffer, and evicts the oldest events if the buffer is full. Passes each evicted
+    /// event and its position to the callback `left`.
     fn push(&mut self, event: Arc<PublishedEvent>, left: impl Fn(u64, &PublishedEvent)) {
         self.bytes += event.event.len();
         self.events.push_back(event);
@@ -181,8 +186,8 @@ struct Member {
     wake: Arc<Notify>,
     /// True if an event was published since the listener last read the channel's ring buffer.
     pending: AtomicBool,
-    /// Position of the listener's next event in the ring buffer. This field and `dropped` change only under the
-    /// buffer's lock.
+    /// Position in the ring buffer of the next event that the listener will read. This field and `dropped` change only
+    /// under the buffer's lock.
     position: AtomicU64,
     /// Number of events that this listener lost: the ring buffer evicted them unread, and they are not in storage.
     dropped: AtomicU64,
@@ -247,7 +252,8 @@ impl Hub {
         }
     }
 
-    /// Publishes the events in order. Returns the number of listeners that may see the last event.
+    /// Publishes the events in order. Returns the number of listeners that are allowed to receive the last of these
+    /// events.
     pub fn publish(
         &self,
         room: RoomUid,
@@ -288,9 +294,9 @@ pub enum Taken {
     Some,
     /// No new events.
     Nothing,
-    /// The listener fell behind: the ring buffer evicted events that the listener had not read. The listener's position
-    /// jumps past the newest event. `dropped` counts the evicted and skipped events that the listener cannot read from
-    /// storage.
+    /// The listener fell behind: the ring buffer evicted events that the listener had not read. The listener also skips
+    /// the events that are still buffered, and continues with the next new event. Of all these missed events, `dropped`
+    /// counts those that cannot be read from storage.
     Behind { dropped: u64 },
     /// No more events will come: the room was deleted, or the listener has read up to the deletion of its document.
     Ended,
@@ -304,7 +310,7 @@ pub struct ListenerHandle {
     channels: Arc<Channels>,
     state: Arc<ChannelState>,
     member: Arc<Member>,
-    /// True once the listener has read the event that reports the deletion of its document.
+    /// True once the listener has read the event that says that the document it listens to was deleted.
     over: bool,
 }
 
@@ -315,8 +321,8 @@ impl ListenerHandle {
     }
 
     /// Appends to `taken` the new events that this listener may see and that `wanted` accepts. Stops at `max_bytes`,
-    /// with two exceptions: the first event is always taken, and the events of one revision or one commit are always
-    /// taken together.
+    /// but exceeds that limit in two cases: to take at least one event, and to keep the events of one revision or one
+    /// commit together.
     pub fn take(
         &mut self,
         max_bytes: usize,

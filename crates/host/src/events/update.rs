@@ -7,7 +7,7 @@ use conclave_types::{DocumentPath, ParticipantName, Revision, Timestamp};
 
 /// Maximum update bytes per event; a larger update is split into parts of this size.
 pub const PART_BYTES: usize = 256 << 10;
-/// Upper bound on an event's size excluding the update and its path.
+/// Upper bound on an event's size, not counting the Yjs update and the document's path.
 const AROUND_UPDATE_BYTES: usize = 256;
 
 /// An update of a document.

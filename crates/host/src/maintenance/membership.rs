@@ -23,8 +23,8 @@ use crate::shard::Shard;
 
 /// Maximum number of groups whose membership is changed concurrently.
 const MAX_CONCURRENT: usize = 2;
-/// Time limit of one attempt to change a group's membership. After the limit, other groups get their turn, while the
-/// group's new member keeps catching up in the background.
+/// Time limit of one attempt to change a Raft group's membership. After the limit, the host turns to other groups that
+/// need a change. The first group's new member keeps catching up in the background.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before a group's membership change is retried. Also the interval at which groups with unfinished changes are
 /// polled.
@@ -90,8 +90,8 @@ struct Scheduler {
 }
 
 impl Scheduler {
-    /// Returns the groups whose membership change should start now. Each change counts as in progress until `ended` is
-    /// called for its group.
+    /// Returns the shards among `due` whose Raft membership change should start now. Each change counts as in progress
+    /// until the caller calls `ended` for its shard.
     fn next(&mut self, due: impl Iterator<Item = ShardId>, now: Instant) -> Vec<ShardId> {
         let due: BTreeSet<ShardId> = due.collect();
         self.ended.retain(|id, _| due.contains(id));

@@ -8,8 +8,7 @@
 //! - The store accepts writes.
 //!
 //! A requirement that was met within the last [`GRACE_PERIOD`] still counts as met, so a brief lapse under load or
-//! during an election does not make a host unready. After a process starts, the grace period applies to a requirement
-//! only once the requirement has been met.
+//! during an election does not make a host unready. A newly started host must first meet each requirement once.
 
 mod observer;
 
@@ -32,7 +31,8 @@ const NAMED_REPLICAS: usize = 5;
 #[derive(Debug, Clone)]
 pub struct HostReadinessFacts {
     /// The replicas that the cluster table lists for this host. A replica that this host has not opened maps to `None`.
-    /// The whole field is `None` until the cluster table lists this host with the number of its current store.
+    /// The whole field is `None` until this host has registered its current store (its RocksDB database) in the cluster
+    /// table.
     pub replicas: Option<BTreeMap<(GroupId, ReplicaId), Option<ReplicaReadinessFacts>>>,
     pub takes_writes: bool,
 }
@@ -63,7 +63,7 @@ pub enum Requirement {
 /// The time at which each readiness requirement was last met, on the host's monotonic clock.
 pub type MetAt = BTreeMap<Requirement, Duration>;
 
-/// Reason why a requirement is not met.
+/// Reason why the host does not meet a readiness requirement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum UnreadyReason {
     Registration,
@@ -75,9 +75,10 @@ enum UnreadyReason {
     Entries,
 }
 
-/// Decides whether a host is ready, from its current state and the time at which each requirement was last met.
+/// Decides whether a host is ready, from its current state and the time at which each readiness requirement was last
+/// met.
 ///
-/// Returns the updated times for the next call, and a one-line reason if the host is not ready.
+/// Returns those times, updated for the next call, and a one-line reason if the host is not ready.
 pub fn decide(view: &HostReadinessFacts, before: &MetAt, now: Duration) -> (MetAt, Option<String>) {
     let mut met_at = MetAt::new();
     let mut missing: BTreeMap<UnreadyReason, Vec<GroupId>> = BTreeMap::new();
@@ -179,7 +180,8 @@ mod tests {
         HostReadinessFacts { replicas: Some(replicas.collect()), takes_writes: true }
     }
 
-    /// Returns the reason why a newly started host with this state is not ready, or `None` if the host is ready.
+    /// Returns the reason why a host that has just started and is described by `view` is not ready, or `None` if it is
+    /// ready.
     fn unready_reason_after_start(view: &HostReadinessFacts) -> Option<String> {
         decide(view, &MetAt::new(), START).1
     }

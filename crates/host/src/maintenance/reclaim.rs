@@ -16,7 +16,7 @@ use crate::workers::Blocking;
 /// Minimum time between two requests to the store to reclaim disk space.
 const PAUSE: Duration = Duration::from_secs(60);
 /// Limit on the average rate at which the store rewrites data to reclaim disk space. One `reclaim` call may rewrite the
-/// whole store, so a larger store gets a longer pause between calls.
+/// whole store. To keep to this rate, the pause between two calls grows with the size of the store.
 const REWRITTEN_BYTES_PER_SECOND: u64 = 4 << 20;
 
 /// Periodically reclaims the disk space of deleted data, until the host stops.

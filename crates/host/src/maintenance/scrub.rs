@@ -1,7 +1,8 @@
 //! Scrubs this host's store: reads all of the store slowly and repeatedly. The scrub finds corruption of rarely read
 //! data while the other replicas are still intact.
 //!
-//! This module does not handle corruption. The store records the corruption that a read finds, and the process ends.
+//! This module only reads, and does not react to corruption itself. When a read finds corruption, the store records it
+//! and the host process ends.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,12 +19,13 @@ use crate::workers::Blocking;
 const STEP_BYTES: usize = 1 << 20;
 const PAUSE: Duration = Duration::from_millis(250);
 /// Minimum pause after a scrub step, as a multiple of the step's duration. Steps take longer on a busy host, so a busy
-/// host is scrubbed more slowly. Without this factor, limited only to 4 MiB per second, the scrub used 6% of a core.
+/// host is scrubbed more slowly. When its only limit was 4 MiB per second, the scrub used 6% of a core.
 const PAUSE_FACTOR: u32 = 99;
 /// Pause between two full scrubs of the store.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// Scrubs the store repeatedly until the host stops. Stopping the host does not interrupt the current read step.
+/// Reads the whole store repeatedly to find corruption, until the host stops. Stopping the host does not interrupt a
+/// read that is in progress.
 pub async fn run(engine: Arc<dyn Engine>, blocking: Blocking, keep: CancellationToken) {
     keep.run_until_cancelled(async {
         loop {

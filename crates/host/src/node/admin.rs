@@ -60,7 +60,8 @@ impl AdminService for Admin {
 
 impl Admin {
     pub fn status(&self) -> wire::GetHostStatusResponse {
-        // Read the revision first, so that the replicas' status is at least as new as this table.
+        // Read the cluster table's revision before the replicas' status, so that the status is at least as new as the
+        // reported revision.
         let table_revision = self.serving.table.borrow().as_ref().map_or(0, |table| table.revision.0);
         let metadata = self.cluster.meta_group().map(|group| {
             let leading = matches!(*group.leadership().borrow(), Leadership::Leader { .. });
@@ -104,8 +105,8 @@ impl Admin {
 }
 
 fn replica_status(group: &Group) -> wire::ShardStatus {
-    // Check that the membership is committed both before and after reading the voters. A membership change that begins
-    // or ends between the two checks then counts as unfinished.
+    // Check twice that the membership is committed: before and after reading the voters. If a membership change begins
+    // or ends in between, one of the checks fails, and the status reports a change in progress.
     let (was_committed, status) = (group.is_membership_committed(), group.status());
     wire::ShardStatus {
         changing_members: !was_committed || !group.is_membership_committed(),

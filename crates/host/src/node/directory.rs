@@ -1,4 +1,5 @@
-//! Gives the peer transport the addresses of the cluster's nodes, against which it checks callers' certificates.
+//! Gives the peer transport the addresses of the cluster's nodes. The transport checks a calling node's certificate
+//! against that node's address.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! Exports a host's metrics: as Prometheus text on the internal listener, and to a collector.
 //!
 //! Values are computed on each request from the host's status, the cluster table and the shard leaders' queue counters.
-//! Only one stored record is read per shard that this host leads. The endpoint exposes only numbers, so it does not
-//! require the cluster token.
+//! A request reads only one record from the store for each shard that this host leads. The endpoint exposes only
+//! numbers, so it does not require the cluster token.
 
 mod cluster;
 
@@ -46,8 +46,8 @@ fn add_host_status_metrics(figures: &mut Figures, status: &GetHostStatusResponse
     figures.set(&REPLICAS, status.shards.len() as u64);
     figures.set(&LEADERSHIPS, status.shards.iter().filter(|replica| replica.leading).count() as u64);
     figures.set(&STORE_NUMBER, status.store.into());
-    // Report only whether a store was ever replaced (0 or 1). The first store has number 1, but a replacement is
-    // numbered by its creation time, so the number does not count the replacements.
+    // Report only whether this host's store was ever replaced (0 or 1). The store number cannot serve as a count of
+    // replacements: the first store has number 1, but a later store is numbered by its creation time.
     figures.set(&STORES_CONDEMNED, (status.store > 1).into());
     figures.set(&REBUILDS, status.rebuilds);
     for replica in &status.shards {

@@ -6,7 +6,8 @@ use conclave_types::{ReplicaId, ShardId};
 
 const HOSTED: u8 = b'R';
 
-/// Returns the write that records a replica. The write must be durable before the group is opened for the first time.
+/// Returns a write batch that records that this host has `replica` of `shard`. The batch must be durable before the
+/// shard's Raft group is opened for the first time.
 pub fn recording(shard: ShardId, replica: ReplicaId) -> WriteBatch {
     let mut batch = WriteBatch::new();
     batch.put(Family::Node, key(shard), replica.0.to_be_bytes());

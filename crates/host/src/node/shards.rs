@@ -28,7 +28,7 @@ use crate::workers::Workers;
 /// they initialize the group themselves.
 const INITIALIZE_FALLBACK_DELAY: Duration = Duration::from_secs(3);
 
-/// Delay before this host asks the metadata group again to activate a new shard, after the request failed.
+/// Delay before this host retries a failed request to the metadata group to mark a new shard as active.
 const ACTIVATE_AGAIN: Duration = Duration::from_secs(1);
 
 pub struct ReplicaManager {
@@ -49,7 +49,7 @@ pub struct ReplicaManager {
 }
 
 impl ReplicaManager {
-    /// Opens every replica that this node's store lists as hosted here, except those that were erased.
+    /// Opens every replica that this node's store records as its own, except those that were erased.
     pub async fn open_recorded_replicas(&self) -> Result<(), EngineError> {
         for (shard, replica) in registry::hosted(&*self.engine)? {
             if !retired::was_erased(&*self.engine, shard.group(), replica)? {
@@ -93,14 +93,15 @@ impl ReplicaManager {
                 return Ok(());
             }
             let Some(hosted) = self.host(id, listed).await? else { continue };
-            // Initialize the Raft group of every shard that is still being created. Do so even if the replica was
-            // opened before a restart, because all hosts may have crashed before any host initialized the group.
+            // Initialize the Raft group of every shard that is still being created. Do so even if the replica already
+            // existed before this host restarted, because all hosts may have crashed before any of them initialized the
+            // group.
             //
             // Skip active shards. An active shard's group already has members, so a replica with an empty log only
             // needs to catch up.
             //
-            // All replicas initialize the group with the same members, because a shard's row in the cluster table does
-            // not change while the shard is being created.
+            // Several replicas may initialize the group, and all of them use the same members. The members come from
+            // the shard's row in the cluster table, which does not change while the shard is being created.
             if shard.state == ShardState::Creating && self.founding.lock().insert(id) {
                 let members = listed_members(table, id.group());
                 let group = hosted.group().clone();
@@ -118,9 +119,9 @@ impl ReplicaManager {
         held
     }
 
-    /// Stops a replica that has left its group, and erases it. Erases nothing if the cluster table lists a newer store
-    /// for this node, because the host is then running on an outdated copy of its data folder. Such a host exits with
-    /// an error when it tries to register.
+    /// Stops a replica that has left its group, and erases its data. Erases nothing if the cluster table lists a newer
+    /// store (RocksDB database) for this node. In that case the host is running on an outdated copy of its data folder,
+    /// and will exit with an error when it tries to register with the cluster.
     async fn retire(&self, table: &ClusterTable, id: ShardId, replica: ReplicaId) -> Result<(), OpenReplicaError> {
         self.serving.unopened.write().remove(&id);
         let open = self.serving.shards.write().remove(&id);
@@ -136,9 +137,9 @@ impl ReplicaManager {
 
     /// Returns the replica that the cluster table lists for this node, and opens the replica if needed.
     ///
-    /// Returns `None` if the replica belongs to another store. For example, this node may have replaced a lost store
-    /// that the table still lists. Also returns `None` if the table is so old that this store already holds a later
-    /// replica of the shard, or has erased the listed one.
+    /// Returns `None` if the table lists the replica under another store number than this node's current one. That
+    /// happens, for example, just after the node has replaced a lost store. Also returns `None` if the table is out of
+    /// date: this store already holds a newer replica of the shard, or has erased the listed one.
     async fn host(&self, id: ShardId, listed: Replica) -> Result<Option<Arc<Shard>>, EngineError> {
         if listed.store != self.store || self.serving.unopened.read().contains_key(&id) {
             return Ok(None);
@@ -296,7 +297,7 @@ pub async fn activate_shards(serving: Arc<Serving>, cluster: Arc<Cluster>, keep:
             () = keep.cancelled() => return,
             changed = leadership.changed() => if changed.is_err() { return },
             changed = table.changed() => if changed.is_err() { return },
-            // Retry on a timer, because there may be no further leadership or table change to trigger a retry.
+            // Retry on a timer, because the leadership and the cluster table may never change again to wake this loop.
             () = tokio::time::sleep(ACTIVATE_AGAIN), if failed => {}
         }
     }

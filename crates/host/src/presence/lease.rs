@@ -3,8 +3,8 @@
 //! Every frame of the participant's session renews the lease, so renewals must be cheap. A renewal takes no lock, and
 //! is skipped if the previous renewal was very recent.
 //!
-//! An expired lease is never renewed. A client may already have listed the room's participants and seen that this
-//! participant is gone.
+//! An expired lease is never renewed, because a client may already have listed the room's participants and seen that
+//! this participant is gone.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -67,8 +67,8 @@ impl Lease {
         }
     }
 
-    /// Calls [`Lease::renew`] unless the last renewal was very recent. The check uses the monotonic time `steady`,
-    /// because calling `now` costs more.
+    /// Calls [`Lease::renew`] unless the last renewal was very recent. That check uses `steady`, a monotonic clock
+    /// reading, so a skipped renewal avoids the more expensive call of `now`.
     pub fn renew_unless_recently_renewed(&self, steady: Duration, now: impl FnOnce() -> Timestamp) {
         let steady_ms = steady.as_millis() as u64;
         let last = self.renewed_steady_ms.load(Ordering::Relaxed);
@@ -82,7 +82,7 @@ impl Lease {
         self.ended.store(true, Ordering::Release);
     }
 
-    /// Keeps the lease from expiring until [`Lease::release`].
+    /// Keeps the lease from expiring until [`Lease::release`] is called.
     pub fn hold(&self) {
         self.holds.fetch_add(1, Ordering::AcqRel);
     }

@@ -58,8 +58,8 @@ pub fn named(path: &ParticipantPath, room: &conclave_types::RoomName) -> Result<
     if path.room == *room { Ok(path.participant.clone()) } else { Err(Fault::other_room()) }
 }
 
-/// Validates the name under which a client wants to attach. The name must be `identity` (the name in the client's
-/// token) or `identity#suffix`. Suffixes let one token attach several participants.
+/// Validates the participant name under which a client wants to join the room. The name must be `identity` (the name in
+/// the client's token) or `identity#suffix`. With suffixes, several participants can join with one token.
 fn name(identity: &ParticipantName, asked: &str) -> Result<ParticipantName, Fault> {
     if asked.is_empty() || asked == identity.as_str() {
         return Ok(identity.clone());

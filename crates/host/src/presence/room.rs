@@ -11,9 +11,9 @@
 //!
 //! Changes are published in batches. The first batch goes out at once, and later batches at most once per
 //! [`BATCH_INTERVAL_MS`]. For each participant name, a batch holds the difference between the last published state and
-//! the current state. Several changes of a participant collapse into one change. A participant that joined and left
-//! between two batches is omitted. A new watcher starts from the last published state, not the current state, because
-//! the next batch describes the changes since the last published state.
+//! the current state. So several changes of a participant collapse into one, and a participant that joined and left
+//! between two batches is omitted. A new watcher first gets the last published state, not the current one, because the
+//! next batch builds on the published state.
 //!
 //! Invariants:
 //!
@@ -80,7 +80,7 @@ impl Attacher {
     }
 }
 
-/// A validated attach request.
+/// A validated request to add a participant to a room, or to update that participant.
 #[derive(Debug, Clone)]
 pub struct AttachRequest {
     pub name: ParticipantName,
@@ -89,8 +89,8 @@ pub struct AttachRequest {
     pub role: String,
     pub attributes: BTreeMap<String, String>,
     pub lease_ms: u64,
-    /// True to take over `name` from a participant that is attached under it. Both participants must have the same
-    /// `identity`.
+    /// True to take `name` away from a participant that is already in the room under that name. Both participants must
+    /// have the same `identity`.
     pub replace: bool,
 }
 
@@ -129,16 +129,18 @@ pub enum PresenceChangeKind {
 #[derive(Debug)]
 struct Entry {
     attached: Arc<Attached>,
-    /// This participant's time in `checks`: when to check next whether its lease has expired.
+    /// Time of the next check whether this participant's lease has expired. The participant is listed in `checks` under
+    /// this time.
     check_at: Timestamp,
 }
 
-/// A change to the participant with a given name that watchers have not been told about yet.
+/// A change that watchers have not been told about yet. There is at most one for each participant name.
 #[derive(Debug)]
 struct UnpublishedChange {
-    /// The participant that watchers last saw under this name.
+    /// The participant with this name, as it was last published to watchers.
     last_published: Option<Arc<Attached>>,
-    /// Set if the participant in `last_published` has left: the reason, and the session that caused the departure.
+    /// Set if the participant in `last_published` has left the room. Holds the reason, and the session that caused it
+    /// to leave.
     left: Option<(PresenceChangeKind, Option<SessionId>)>,
     /// The session that made the latest change.
     by: Option<SessionId>,
@@ -163,8 +165,9 @@ pub struct RoomPresence {
 }
 
 impl RoomPresence {
-    /// Attaches, updates or renews a participant. A new participant gets `fresh` as its uid. If the caller is already
-    /// attached under a different name, the caller's old participant is detached and a new participant is created.
+    /// Adds a participant to the room, or updates the caller's existing participant and renews its lease. A new
+    /// participant gets `fresh` as its uid. If the caller already has a participant with a different name, that
+    /// participant is removed and a new one is created.
     pub fn attach(
         &mut self,
         now: Timestamp,
@@ -202,7 +205,7 @@ impl RoomPresence {
         }
     }
 
-    /// Removes a participant. The caller must either be the session that attached the participant, or supply the
+    /// Removes a participant. The request must either come from the session that attached the participant, or carry the
     /// participant's identity and uid.
     pub fn detach(
         &mut self,
@@ -282,16 +285,17 @@ impl RoomPresence {
         changes
     }
 
-    /// Returns the next time at which this room needs attention: to check a lease ([`RoomPresence::expire`]), to
-    /// publish changes ([`RoomPresence::changes`]), or to be dropped because it is empty.
+    /// Returns the earliest time at which one of these is due: checking a participant's lease
+    /// ([`RoomPresence::expire`]), publishing changes ([`RoomPresence::changes`]), or dropping this state because the
+    /// room has no participants.
     pub fn next(&self) -> Option<Timestamp> {
         let telling = !self.unpublished.is_empty() || self.by_name.is_empty();
         let check = self.checks.first().map(|(at, _)| *at);
         telling.then_some(self.quiet_until).into_iter().chain(check).min()
     }
 
-    /// True if this room's presence state is no longer needed: the room has no participants, all changes are published,
-    /// and the batch interval has passed.
+    /// True if this room's presence state is no longer needed. That is the case once the room has no participants, all
+    /// changes are published, and the minimum pause after the last published batch of changes has passed.
     pub fn can_be_dropped(&self, now: Timestamp) -> bool {
         self.by_name.is_empty() && self.unpublished.is_empty() && self.quiet_until <= now
     }
@@ -304,11 +308,11 @@ impl RoomPresence {
         entries.map(|(_, entry)| &entry.attached).filter(move |attached| !attached.lease.is_over(now))
     }
 
-    /// Returns the participants as watchers last saw them, in name order. The next batch describes the changes since
-    /// this state.
+    /// Returns the participants as watchers last saw them, in name order. The next batch of events that watchers get
+    /// describes the changes relative to this list.
     ///
-    /// The result also includes the unpublished changes that the `listener` session made. A session receives no events
-    /// for its own changes, so the session would otherwise never see them.
+    /// As an exception, changes made by the session `listener` are included even if watchers have not been told of them
+    /// yet. A session receives no events for its own changes, so it would otherwise never see them.
     pub fn last_published(&self, listener: Option<SessionId>) -> impl Iterator<Item = &Arc<Attached>> {
         let names: BTreeSet<_> = self.by_name.keys().chain(self.unpublished.keys()).collect();
         names.into_iter().filter_map(move |name| {
@@ -408,8 +412,8 @@ impl RoomPresence {
         self.drop_change_if_reverted(name);
     }
 
-    /// Marks `name` as having an unpublished change, and remembers the participant that watchers last saw under `name`.
-    /// Call this before adding, changing or removing the participant.
+    /// Marks the participant `name` as having a change that watchers have not been told of. Also remembers the
+    /// participant's state as watchers last saw it. Call this before adding, changing or removing the participant.
     fn record_pending_change(&mut self, name: &ParticipantName, by: Option<SessionId>) {
         let last_published = || self.by_name.get(name).map(|entry| entry.attached.clone());
         self.unpublished
@@ -418,8 +422,8 @@ impl RoomPresence {
             .by = by;
     }
 
-    /// Drops the unpublished change for `name` if the participant is again as watchers last saw it. Call this after
-    /// changing or removing the participant.
+    /// Drops the unpublished change of the participant `name` if the participant is back in the state that watchers
+    /// last saw. Call this after changing or removing the participant.
     fn drop_change_if_reverted(&mut self, name: &ParticipantName) {
         let Some(unpublished) = self.unpublished.get(name) else { return };
         let present = self.by_name.get(name).map(|entry| &entry.attached);

@@ -15,7 +15,8 @@ const ROOM: RoomUid = RoomUid { slot: Slot(1), number: RoomNumber(1) };
 const ADA: SessionId = SessionId([1; 16]);
 const BOB: SessionId = SessionId([2; 16]);
 const LEASE_MS: u64 = 30_000;
-/// Time after which a lease has certainly expired: its length, plus the 100 ms by which every lease is extended.
+/// Time after which a presence lease has certainly expired: its length, plus the 100 ms that the host adds to every
+/// lease.
 const OVER_MS: u64 = LEASE_MS + 100;
 
 fn claims(participant: &str) -> Claims {
@@ -111,8 +112,8 @@ fn snapshot_has_published_participants_plus_the_sessions_own_changes() {
     attach(&presence, "ada", Some(ADA));
     let mut other = watch(&hub, Listener::Session(BOB));
     assert_eq!(shown(&presence, Listener::Session(BOB)), ["eve"], "ada is told in the next batch");
-    // Ada's attach is not published yet, but her own snapshot includes it: she will never receive an event for her own
-    // change.
+    // Ada's attach is not published yet. Her own snapshot must still include her, because she will never receive an
+    // event for her own change.
     assert_eq!(shown(&presence, Listener::Session(ADA)), ["ada", "eve"]);
     assert_eq!(names(&presence).len(), 2, "a list shows who is there");
     presence.session_left(ADA);

@@ -1,4 +1,4 @@
-//! Checks the fields of requests about queues, and turns them into operations.
+//! Validates the fields of queue requests, and converts the requests into operations for the state machine.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -30,7 +30,7 @@ const DEFAULT_WINDOW: u32 = 64;
 /// overflow a consumer's stack.
 const MAX_JSON_DEPTH: usize = 128;
 
-/// Validates a send request and builds its operation. `now` reads the room's clock.
+/// Validates a send request and builds its operation. The closure `now` returns the room's current time.
 pub fn send_items(
     room: RoomUid,
     queue: QueueName,

@@ -23,8 +23,8 @@ pub struct LeasingConsumer {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Availability {
-    /// Items may be available. A queue that does not exist also gives this value, so that the caller proposes a lease
-    /// command. That command creates the queue or fails with "not found".
+    /// Items may be available. This value is also returned if the queue does not exist, so that the caller goes on to
+    /// propose a command that leases items. That command creates the queue or fails with "not found".
     Some {
         ready: u64,
     },

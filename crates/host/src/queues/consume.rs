@@ -9,11 +9,11 @@
 //! client](crate::queues::stream_events) are not resent; their items go back to the queue.
 //!
 //! Consumers are served round-robin: each consumer leases its share of the ready items, then moves to the end of the
-//! wait list. An item that is suspected of crashing its consumer is delivered alone. The consumer receives nothing else
-//! until it acks or nacks the suspected item.
+//! wait list. An item that may have crashed an earlier consumer is delivered alone. Its new consumer receives nothing
+//! else until it acks or nacks that item.
 //!
 //! A stream buffers at most two batches of deliveries for sending. A batch holds at most 704 KiB, or a single larger
-//! item. Buffered deliveries are already leased and count toward the window.
+//! item. Buffered deliveries are already leased, and count toward the consumer's limit on unacknowledged deliveries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -65,7 +65,8 @@ pub struct Consume {
     pub stream: ClientStreamIdentity,
 }
 
-/// Identifies a client's stream of deliveries, also after the stream moves to another connection.
+/// Identifies a client's stream of queue deliveries. The identity stays the same when the client resumes the stream on
+/// another connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientStreamIdentity {
     /// Unique name that the gateway or session gave the stream.
@@ -91,7 +92,7 @@ pub struct Deliveries {
     /// Cancelled when a newer stream of the same consumer takes over its deliveries.
     superseded: CancellationToken,
     shard: Arc<Shard>,
-    /// The leader state. Its `delivery_streams` counter includes this stream.
+    /// The state of this host's leadership of the shard. Its `delivery_streams` counter includes this stream.
     leading: Arc<LeaderState>,
 }
 
@@ -200,8 +201,8 @@ impl Consumer {
     async fn run(self) {
         tokio::select! {
             biased;
-            // A newer stream of this consumer has taken over. Wake this stream's reader, which gets the `Superseded`
-            // error from `Deliveries::next`.
+            // The same consumer has opened a newer stream, which replaces this one. Wake the task that reads this
+            // stream, so that it gets the `Superseded` error from `Deliveries::next`.
             () = self.registration.superseded.cancelled() => self.out.wake.notify_one(),
             ended = self.consume() => if let Err(fault) = ended {
                 self.out.send(Err(fault)).await;
@@ -211,11 +212,12 @@ impl Consumer {
 
     async fn consume(&self) -> Result<(), Fault> {
         let _alone = self.registration.alone().await;
-        // First propose a command that leases zero items, for two reasons:
+        // Before delivering anything, propose a command that leases zero items, for two reasons:
         //
-        // - The command creates the queue if needed. A queue that is missing later must have been deleted.
-        // - The consumer's previous stream may still have a lease command in flight. This command is applied after that
-        //   one, so `resend_held_deliveries` below finds every delivery of the previous stream.
+        // - The command creates the queue if needed. So if the queue is missing later, this stream knows that it was
+        //   deleted.
+        // - The consumer's previous stream may still have a lease command in flight. The zero-item command is applied
+        //   after that command, so `resend_held_deliveries` below finds every delivery of the previous stream.
         self.lease(0, self.taker().window, self.asked.create).await?;
         stream_events::record_stream_start(&self.at.shard, &self.at.leading, &self.id, self.asked.stream.is_resumed)
             .await?;
@@ -243,16 +245,17 @@ impl Consumer {
                     }
                     if let Some(ms @ 1..) = isolation_ms {
                         self.wait_until_no_delivery_is_held(ms).await?;
-                        // Rejoin the wait list and check the queue at once, without waiting for a wake-up. A stream
-                        // gets an item that is suspected of crashing consumers only while its consumer holds no
-                        // deliveries. The waiters ahead may still hold deliveries, so this consumer may be the only one
+                        // Rejoin the wait list and check the queue at once, without waiting for a wake-up. An item that
+                        // is suspected of crashing consumers goes only to a consumer that holds no deliveries. The
+                        // consumers ahead in the list may still hold deliveries, so this consumer may be the only one
                         // that can take such an item.
                         place = join();
                         continue;
                     }
                     place = join();
-                    // Wait until the consumers ahead in the wait list have had their turn. Skip the wait if no consumer
-                    // is ahead, or if the queue has `TURN_ITEMS` ready items for every consumer.
+                    // Wait until the consumers ahead in the wait list have taken their items. Skip the wait if no
+                    // consumer is ahead, or if so many items are ready that every consumer can get `TURN_ITEMS` of
+                    // them.
                     if share < TURN_ITEMS && !place.is_alone {
                         tokio::select! {
                             biased;
@@ -302,7 +305,7 @@ impl Consumer {
         }
     }
 
-    /// Waits until the consumer holds no delivery, but not longer than `ms`.
+    /// Waits until the consumer holds no delivery, but at most `ms` milliseconds.
     async fn wait_until_no_delivery_is_held(&self, ms: u64) -> Result<(), Fault> {
         let FeedContext { shard, leading, room, .. } = &self.at;
         let Consume { queue, consumer, .. } = &self.asked;
@@ -346,8 +349,8 @@ impl Consumer {
         propose_lease(&self.at.leading, participant, operation).await
     }
 
-    /// Resends the deliveries that the consumer still holds from an earlier stream. Returns false if the stream was
-    /// dropped.
+    /// Resends the unacknowledged deliveries that the consumer got on an earlier stream. Returns false if the current
+    /// stream was dropped.
     async fn resend_held_deliveries(&self) -> Result<bool, Fault> {
         let (shard, Consume { queue, consumer, .. }) = (&self.at.shard, &self.asked);
         let participant = &self.at.claims.participant;

@@ -35,16 +35,17 @@ pub struct Consumers {
 #[derive(Debug)]
 struct Open {
     number: u64,
-    /// Name of the stream, given by its gateway or session.
+    /// Name of the stream, chosen by the gateway or session that opened the stream.
     stream: String,
     superseded: CancellationToken,
-    /// Locked by the stream that is currently allowed to lease items.
+    /// Lock that a stream holds while it may lease items for this consumer. It keeps an old and a new stream from
+    /// leasing at the same time.
     taking: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Marks a stream as a consumer's current stream. Holding the registration does not block a newer stream of the
-/// consumer. The newer stream waits only while this stream holds the lock that [`ConsumerStreamRegistration::alone`]
-/// returns.
+/// Marks a delivery stream as the current stream of its queue consumer. A newer stream of the consumer can register
+/// even while this value exists. The newer stream waits only while this stream holds the lock for leasing items, which
+/// [`ConsumerStreamRegistration::alone`] returns.
 #[derive(Debug)]
 pub struct ConsumerStreamRegistration {
     consumers: Arc<Consumers>,
@@ -56,13 +57,13 @@ pub struct ConsumerStreamRegistration {
 }
 
 impl Consumers {
-    /// Registers a stream and ends the consumer's previous one.
+    /// Registers a consumer's new stream of deliveries, and ends that consumer's previous stream.
     pub fn begin(self: &Arc<Self>, id: ConsumerId, stream: &str) -> ConsumerStreamRegistration {
         self.register(&mut self.open.lock(), id, stream)
     }
 
-    /// Ends the stream of a disconnected client, and registers a placeholder stream for the same consumer. By holding
-    /// the placeholder's `alone` guard, the caller can make any new stream of the consumer wait. Returns `None` if the
+    /// Ends the stream of a disconnected client, and registers a placeholder stream for the same consumer. While the
+    /// caller holds the placeholder's `alone` lock, any new stream of the consumer must wait. Returns `None` if the
     /// consumer already has a newer stream.
     pub fn replace(self: &Arc<Self>, id: ConsumerId, stream: &str) -> Option<ConsumerStreamRegistration> {
         let mut open = self.open.lock();

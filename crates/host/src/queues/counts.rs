@@ -21,8 +21,8 @@ pub struct Tally {
     pub ended: Endings,
 }
 
-/// The kind of queue operation that a command performs. Applying a command consumes it, so the state machine notes the
-/// kind first, to count the command's outcome afterwards.
+/// The kind of queue operation that a command performs. The state machine needs the kind to count the command's
+/// outcome. It records the kind before it applies the command, because applying takes ownership of the command.
 #[derive(Debug, Clone)]
 pub enum QueueOperationKind {
     Send {
@@ -40,8 +40,8 @@ pub enum QueueOperationKind {
 }
 
 impl QueueOperationKind {
-    /// Returns the kind of a queue operation. If the operation has several outcomes, the same kind describes each
-    /// outcome.
+    /// Returns the kind of a queue operation. Merged sends have one outcome per send, and the returned kind applies to
+    /// each of these outcomes.
     pub fn of(operation: &Operation) -> Self {
         match operation {
             Operation::SendItems(SendItems { items, .. }) => QueueOperationKind::Send { items: items.len() },
@@ -81,7 +81,7 @@ impl Tally {
         }
     }
 
-    /// Adds the leases and items that expired, and the items that were dead-lettered, while one log entry was applied.
+    /// Adds the counts from one applied log entry: expired leases, expired items and dead-lettered items.
     pub fn count_expiries_and_dead_letters(&mut self, ended: Endings) {
         let Endings { leases, expiries, dead_lettered } = &mut self.ended;
         *leases += ended.leases;
@@ -94,7 +94,8 @@ fn done(results: &[DeliveryResult]) -> u64 {
     results.iter().filter(|result| **result == DeliveryResult::Done).count() as u64
 }
 
-/// Totals of sent, delivered, acknowledged and other items, summed over all terms in which this replica was leader.
+/// Numbers of queue items that were sent, delivered, acknowledged, nacked and so on. Each number is summed over all
+/// Raft terms in which this replica was leader.
 #[derive(Debug, Default)]
 pub struct CumulativeQueueCounts {
     sent: AtomicU64,
@@ -142,7 +143,8 @@ impl CumulativeQueueCounts {
     }
 }
 
-/// Current numbers of waiting consumers and open delivery streams on a shard's leader. All are zero on a follower.
+/// Current numbers of waiting consumers and open delivery streams of one shard. Only the shard's leader has any, so all
+/// numbers are zero on a follower.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReceiverCounts {
     /// Receive calls and streams that wait for items in a queue's wait list.

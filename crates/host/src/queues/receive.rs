@@ -1,8 +1,8 @@
 //! Serves a `ReceiveItems` call: leases ready items to the consumer, or waits until items are ready.
 //!
 //! Leases are replicated, so they survive the loss of this host. A waiting call exists only in the leader's memory. If
-//! the host is lost, the gateway retries the call on the new leader. Each lease records the call that created it, so
-//! the retry returns any deliveries that the first attempt leased.
+//! the host is lost, the gateway retries the call on the new leader. Each lease records the call that created it. The
+//! retry can therefore find and return the items that the lost host had already leased for this call.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +35,8 @@ pub struct Receive {
     pub consumer: String,
     pub participant: ParticipantName,
     pub receiver: Receiver,
-    /// True for a retry. The deliveries leased by the earlier attempt are returned first.
+    /// True if the request repeats an earlier request. The deliveries that the earlier request leased are returned
+    /// first.
     pub again: bool,
     /// True for at-most-once delivery: items are removed as they are delivered.
     pub take: bool,
@@ -96,7 +97,7 @@ pub async fn receive(
     }
 }
 
-/// Waits until the consumer is below its delivery limit. Returns false if `until` passes first.
+/// Waits until the consumer holds fewer deliveries than its limit allows. Returns false if `until` passes first.
 pub async fn freed(
     shard: &Shard,
     leading: &LeaderState,
@@ -139,18 +140,19 @@ async fn empty(
     response(leased, leading.time.stamp())
 }
 
-/// Checks whether items remain after this waiter leased some. `place` is this waiter's entry in the wait list. Dropping
-/// `place` will wake the next waiter only if items remain.
+/// Checks whether the queue still has items after a waiting consumer has leased some. `place` is that consumer's entry
+/// in the queue's wait list. Dropping `place` will wake the next waiter only if items remain.
 ///
 /// A needless wake-up could break the first-come-first-served order. A woken waiter is out of the wait list until its
-/// task runs, and a later waiter could take newly sent items in that interval.
+/// task runs. Meanwhile, a waiter that arrived after it could take newly sent items.
 pub fn wake_next_waiter_on_drop_if_items_remain(
     shard: &Shard,
     taker: &LeasingConsumer,
     place: &mut WaitListEntry<'_>,
 ) -> Result<(), Fault> {
     match taker.availability(shard)? {
-        // Items may remain that other waiters can receive, even if this consumer cannot.
+        // The queue may still have items for other waiting consumers, even if this consumer cannot receive them. So
+        // wake the next waiter.
         Availability::Some { .. } | Availability::OnlySuspects | Availability::ConsumerIsFull => {
             place.wake_next_waiter_on_drop()
         }

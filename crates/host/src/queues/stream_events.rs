@@ -1,15 +1,15 @@
 //! Records when the client of a delivery stream starts, resumes and disconnects.
 //!
-//! When a client crashes, the state machine counts each delivery that the client held as a failed attempt. A client
-//! that only moves to another host or gateway must not get failed attempts. A host sees a broken connection in both
-//! cases. The host tells the cases apart as follows:
+//! When a client crashes, the state machine counts each delivery that the client held as a failed attempt. This must
+//! not happen if the client only moves to another host or gateway. A host sees a broken connection in both cases, and
+//! tells them apart as follows:
 //!
 //! - For a `ConsumeItems` stream, the gateway tells the host when the client itself has disconnected.
-//! - For a session, the host records every end of the session's stream as a disconnect. A client that is still alive
-//!   resumes the session, which cancels the recorded disconnect.
+//! - For a session, the host records a disconnect whenever the session's stream ends. If the client has not crashed, it
+//!   resumes the session, and the resume cancels the recorded disconnect.
 //!
-//! If the gateway stops together with the client, the host never learns of the crash. The consumer's next client
-//! receives the same deliveries again, with unchanged attempt numbers.
+//! If the gateway stops at the same time as the client, the host never learns that the client crashed. The next client
+//! with the same consumer name then receives the same deliveries again, with unchanged attempt numbers.
 
 use conclave_room::operation::RecordStreamEvent;
 use conclave_room::{Command, ConsumerStreamEvent, Operation, Origin, Outcome, read};
@@ -72,9 +72,9 @@ fn holds_deliveries(shard: &Shard, id: &ConsumerId) -> Result<bool, Fault> {
     Ok(held.map_err(broken)? > 0)
 }
 
-/// Proposes a command that records the stream's start, resumption or disconnect. One command can end only a limited
-/// number of the consumer's leases. Returns true if leases remain, in which case the caller must propose the command
-/// again.
+/// Proposes a command that records the stream's start, resumption or disconnect. Applying the command may end leases of
+/// the consumer, but only a limited number at a time. Returns true if more leases need processing, in which case the
+/// caller must propose the command again.
 async fn record(leading: &LeaderState, id: &ConsumerId, event: ConsumerStreamEvent) -> Result<bool, Fault> {
     let ConsumerId { room, queue, participant, name } = id.clone();
     let origin = Origin::Call { participant: participant.clone() };

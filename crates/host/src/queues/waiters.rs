@@ -3,8 +3,8 @@
 //!
 //! The wait lists exist only in the leader's memory. After a leader change, the gateway retries the receive call. A
 //! waiter joins the list before it checks the queue, so an item that is sent just after the check still causes a
-//! wake-up. A wake-up does not hand over an item. The woken waiter tries to lease items, and wakes the next waiter if
-//! more items are ready.
+//! wake-up. A wake-up reserves no item for the waiter. The woken waiter tries to lease items, and wakes the next waiter
+//! if more items are ready.
 //!
 //! Invariants:
 //!
@@ -30,7 +30,7 @@ pub struct Waiters {
     queues: Mutex<HashMap<(RoomUid, QueueName), Waiting>>,
     next_ticket: AtomicU64,
     full: Mutex<HashMap<ConsumerId, Arc<Notify>>>,
-    /// Number of wait list entries and of [`FreeDeliverySlotWait`]s.
+    /// Two counts: the entries in all wait lists, and the existing [`FreeDeliverySlotWait`]s.
     counts: Counts,
 }
 
@@ -78,8 +78,9 @@ impl Waiters {
         self.queues.lock().get(&(room, queue.clone())).map_or(0, BTreeMap::len)
     }
 
-    /// Returns two counts over all queues: the waiters in wait lists, and the waiters whose consumer holds its maximum
-    /// number of deliveries.
+    /// Returns two counts, each summed over all queues. The first is the number of receive calls and streams that wait
+    /// for items. The second is the number that wait because their consumer already holds its maximum number of
+    /// deliveries.
     pub fn counts(&self) -> (u64, u64) {
         let of = |count: &AtomicU64| count.load(Ordering::Relaxed);
         (of(&self.counts.places), of(&self.counts.full))
@@ -103,8 +104,8 @@ impl Waiters {
         }
     }
 
-    /// Wakes the calls and streams that wait for this consumer to hold fewer deliveries. Called after one of the
-    /// consumer's deliveries ended.
+    /// Wakes the receive calls and streams that are blocked because this consumer holds its maximum number of
+    /// deliveries. Called after one of the consumer's deliveries ended.
     pub fn wake_consumer_with_free_delivery_slot(&self, room: RoomUid, queue: QueueName, consumer: String) {
         let full = self.full.lock();
         if !full.is_empty()
@@ -119,7 +120,8 @@ impl Waiters {
         self.wake_first_waiter_from_ticket(room, queue, 0);
     }
 
-    /// Wakes the first waiter whose ticket is `lowest` or higher. Tickets number the waiters in order of arrival.
+    /// Wakes the earliest waiter among those whose ticket is at least `lowest`. A ticket is a waiter's number in order
+    /// of arrival.
     fn wake_first_waiter_from_ticket(&self, room: RoomUid, queue: &QueueName, lowest: u64) {
         let mut queues = self.queues.lock();
         let key = (room, queue.clone());
@@ -170,8 +172,8 @@ impl Waiters {
     }
 }
 
-/// Waits for a consumer to drop below its delivery limit. A notification that is sent after this value was created
-/// counts even if `freed` is called later.
+/// A wait until a consumer holds fewer deliveries than its limit. The wait catches every notification from the moment
+/// this value is created, even one that is sent before `freed` is called.
 pub struct FreeDeliverySlotWait<'a> {
     waiters: &'a Waiters,
     id: ConsumerId,
@@ -211,13 +213,15 @@ pub struct WaitListEntry<'a> {
     /// True if the wait list was empty when this waiter joined. Otherwise this waiter need not check the queue until it
     /// is woken, because an earlier waiter will find any items that are ready.
     pub is_alone: bool,
-    /// True if dropping this entry must wake the next waiter. Set if ready items remain. Also set while this waiter has
-    /// not checked the queue since it joined or was last woken.
+    /// True if dropping this wait list entry must wake the next waiter. That is the case while the queue still has
+    /// ready items. It is also the case while this waiter has not checked the queue since it joined the list or was
+    /// last woken.
     holds_wake: bool,
 }
 
 impl WaitListEntry<'_> {
-    /// Waits for a wake-up, then rejoins the list at the same position. Cancel-safe: no wake-up is lost.
+    /// Waits for a wake-up, which removes this waiter from the queue's wait list. Then rejoins the list at the same
+    /// position. Cancel-safe: no wake-up is lost.
     pub async fn woken(&mut self) {
         // An error would mean that the channel's sender was dropped without sending, which should never happen. Treat
         // the error as a wake-up, which only makes this waiter check the queue once more.
@@ -412,7 +416,8 @@ mod tests {
         let mut second = waiters.join(room(), &queue());
         assert!(first.is_alone && !second.is_alone);
         assert!(!is_woken(&mut second));
-        // The first waiter leaves without checking the queue, as a consumer at its delivery limit does.
+        // The first waiter leaves without checking the queue. A real consumer does so when it already holds its maximum
+        // number of deliveries.
         drop(first);
         assert!(is_woken(&mut second));
     }

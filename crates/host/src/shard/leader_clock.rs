@@ -1,23 +1,23 @@
 //! The clock with which a leader timestamps log entries.
 //!
-//! Leases and expiries depend on these timestamps, so one wrong wall clock must not affect the timestamps. The leader
-//! clock follows these rules:
+//! Leases and expiries depend on these timestamps, so a single host with a wrong wall clock must not distort them. The
+//! leader clock follows these rules:
 //!
 //! - A new leader starts from its own wall clock, clamped to within 1 s of the median of the voters' wall clocks.
 //! - The start time is never earlier than the timestamp of the last applied entry.
 //! - After the start, the leader clock advances with the monotonic clock.
-//! - The leader clock also drifts toward the voters' median, by at most a tenth of the elapsed time.
+//! - The leader clock is also corrected gradually toward the voters' median, by at most 1 s per 10 s.
 //!
-//! A jump of the local wall clock alone never moves the leader clock.
+//! If only this host's wall clock jumps, the leader clock does not follow the jump.
 //!
-//! This module reads no clocks: the caller passes every reading.
+//! This module reads no clocks itself: the caller passes in all times.
 
 use std::time::Duration;
 
 use conclave_types::Timestamp;
 
-/// Maximum distance between a new leader's first timestamp and the median of the voters' clocks. The API promises that
-/// leases are accurate to two seconds. This tolerance uses one of the two seconds; the remaining second covers normal
+/// Maximum difference between a new leader's first timestamp and the median of the voters' clocks. The API promises
+/// that leases are accurate to two seconds. This tolerance takes up one second, and the other is left for normal
 /// differences between hosts' clocks.
 pub const MEDIAN_TOLERANCE: Duration = Duration::from_secs(1);
 
@@ -26,8 +26,8 @@ pub const MEDIAN_TOLERANCE: Duration = Duration::from_secs(1);
 /// of real time, but by far less than this value, so a correct clock never counts as wrong.
 const SURELY_BEHIND: Duration = Duration::from_secs(60);
 
-/// Limits the speed at which the clock is corrected toward the voters' median. A value of 10 allows a correction of 1 s
-/// per 10 s elapsed.
+/// Limits the speed at which the leader's clock is corrected toward the median of the Raft voters' clocks. A value of
+/// 10 allows a correction of 1 s per 10 s elapsed.
 const SLEW_DIVISOR: i64 = 10;
 
 #[derive(Debug)]
@@ -40,8 +40,8 @@ pub struct LeaderClock {
 }
 
 impl LeaderClock {
-    /// Starts the clock of a new leader. `median` is the [`lower_median`] of all voters' wall clocks, including the
-    /// leader's.
+    /// Starts the clock with which a new leader timestamps log entries. `median` is the [`lower_median`] of all voters'
+    /// wall clocks, including the leader's.
     pub fn start(applied: Timestamp, wall: Timestamp, median: Timestamp, monotonic: Duration) -> Self {
         let tolerance = MEDIAN_TOLERANCE.as_millis() as u64;
         let bounded = wall.clamp(median.minus_ms(tolerance), median.plus_ms(tolerance));
@@ -55,14 +55,15 @@ impl LeaderClock {
         self.advance(monotonic, |_| 0)
     }
 
-    /// Returns the timestamp for an entry proposed now. Timestamps never decrease.
+    /// Returns the timestamp for a log entry that is proposed now. `median` is the median of the voters' wall clocks.
+    /// Timestamps never decrease.
     pub fn stamp(&mut self, monotonic: Duration, median: Timestamp) -> Timestamp {
         let median_us = median.0.saturating_mul(1_000).min(i64::MAX as u64) as i64;
         self.advance(monotonic, |straight| median_us.saturating_sub(straight))
     }
 
-    /// Advances the clock by the elapsed monotonic time, plus the correction that `error` returns. The correction is
-    /// limited to a tenth of the elapsed time.
+    /// Advances the clock by the elapsed monotonic time, plus a correction. `error` receives the uncorrected time in
+    /// microseconds and returns the wanted correction. The correction is limited to a tenth of the elapsed time.
     fn advance(&mut self, monotonic: Duration, error: impl FnOnce(i64) -> i64) -> Timestamp {
         let passed_us = monotonic.saturating_sub(self.read_at).as_micros().min(i64::MAX as u128) as i64;
         let straight = self.now_us.saturating_add(passed_us);
@@ -76,8 +77,9 @@ impl LeaderClock {
 /// Returns the median of the voters' clocks. With an even number of clocks, takes the earlier of the two middle values.
 /// The result is therefore ahead of the true time only if a majority of the clocks is ahead.
 ///
-/// Ignores a clock that is far behind `applied`, the timestamp of the last applied entry. With two hosts, a clock that
-/// is hours behind would otherwise decide the result. If all clocks are far behind, none is ignored.
+/// Ignores a clock that is far behind `applied`, the timestamp of the last applied entry. Otherwise, with only two
+/// clocks, a clock that is hours behind would be chosen as the earlier one. If all clocks are far behind, none is
+/// ignored.
 pub fn lower_median(applied: Timestamp, own: Timestamp, others: impl IntoIterator<Item = Timestamp>) -> Timestamp {
     let mut readings: Vec<Timestamp> = others.into_iter().chain([own]).collect();
     readings.sort_unstable();

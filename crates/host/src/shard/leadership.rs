@@ -37,8 +37,8 @@ use crate::state::turns::Turns;
 const ADVANCE_LIMIT: u32 = 512;
 
 /// Maximum number of open server streams per shard. Each stream costs connection buffers and an entry in the list of
-/// event listeners. Streams need their own limit, because the limit on concurrent calls stops counting a call once its
-/// stream is open.
+/// event listeners. The limit on concurrent calls does not cover streams, because it counts a streaming call only until
+/// the stream is open.
 pub const MAX_STREAMS: usize = 8_192;
 
 pub struct LeaderState {
@@ -55,9 +55,10 @@ pub struct LeaderState {
     pub awareness: Awareness,
     pub documents: Documents,
     pub turns: Turns,
-    /// Permits for server streams; see [`MAX_STREAMS`].
+    /// Limits the number of open server-streaming calls on the shard to [`MAX_STREAMS`].
     pub server_streams: Arc<Semaphore>,
-    /// Cancelled when this leader state ends: the replica lost leadership, or Raft refused one of its entries.
+    /// Cancelled when this leader state becomes invalid: the replica lost leadership, or Raft refused a log entry that
+    /// the replica proposed.
     pub ended: CancellationToken,
 }
 
@@ -113,9 +114,10 @@ impl LeaderState {
         ReceiverCounts { waiting, full, streams: self.delivery_streams.load(Ordering::Relaxed) }
     }
 
-    /// Acts on the notifications (effects) that applied entries produced, for example by waking a queue's waiters.
-    /// Called after the entries are written and before their outcomes are returned. This function runs on the thread
-    /// that applies entries and must be quick, so it only wakes subscribers, which do their work in their own tasks.
+    /// Acts on the notifications (effects) that applied log entries produced, for example by waking a queue's waiting
+    /// consumers. Called after the entries' changes are written, and before their outcomes are returned. This function
+    /// runs on the thread that applies entries and must be quick. It therefore only wakes other tasks, which do the
+    /// actual work.
     pub fn run(&self, effects: Vec<Effect>) {
         let mut changed = Vec::new();
         for effect in effects {
@@ -140,7 +142,8 @@ impl LeaderState {
                     self.presence.forget_room(room);
                     self.awareness.forget_room(room);
                 }
-                // `ShardMachine::written` handles these two effects, because followers need them as well.
+                // `ShardMachine::written` handles these two effects. This code runs only on the leader, but followers
+                // must act on them too.
                 Effect::DocumentDropped { .. } | Effect::VersionDeleted { .. } => {}
             }
         }

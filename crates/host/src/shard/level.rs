@@ -1,4 +1,4 @@
-//! The feature level that all hosts of the cluster understand.
+//! Provides the cluster's feature level: a version number for the commands that all hosts of the cluster understand.
 
 use conclave_cluster::TableWatch;
 use conclave_types::FeatureLevel;
@@ -15,8 +15,8 @@ impl ClusterFeatureLevel {
         ClusterFeatureLevel(Some(table))
     }
 
-    /// Returns the feature level at which this host proposes commands. Without a cluster, as in single-shard tests,
-    /// returns the latest level.
+    /// Returns the feature level at which this host proposes commands. If the host belongs to no cluster, as in
+    /// single-shard tests, returns the latest level.
     ///
     /// The result never exceeds the latest level that this binary supports. If the cluster's level is higher than that,
     /// the host soon exits.
@@ -25,8 +25,8 @@ impl ClusterFeatureLevel {
         table.borrow().as_ref().map_or(FeatureLevel::FIRST, |table| table.feature_level.min(FeatureLevel::LATEST))
     }
 
-    /// Returns the maximum size of a document update. The maximum is lower at the first feature level, because hosts at
-    /// that level cannot read large updates.
+    /// Returns the maximum size of a document update. The maximum is lower while the cluster is at feature level 1,
+    /// because older hosts cannot read large updates.
     pub fn max_update_bytes(&self) -> usize {
         if self.now() == FeatureLevel::FIRST { UPDATE_PART_BYTES } else { MAX_UPDATE_BYTES }
     }

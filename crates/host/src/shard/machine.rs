@@ -1,11 +1,11 @@
 //! Applies a shard's committed log entries to the room state machine.
 //!
-//! One call of `apply` may cover several entries. Their writes reach the engine only after the call, so each entry
-//! reads the writes of earlier entries from the pending write batch.
+//! One call of `apply` may cover several log entries. Their writes reach the engine only after the call returns. Until
+//! then they are in a pending write batch, through which later entries see the writes of earlier ones.
 //!
-//! Commands also produce effects: notifications such as "this queue has ready items". `written` handles the effects
-//! once the write batch is in the engine. A follower handles only the effects about documents, which its document
-//! compactor needs.
+//! Commands also produce effects: notifications such as "this queue has ready items". The method `written` handles the
+//! effects once the write batch is in the engine. A follower handles only the effects about documents, because it needs
+//! them to compact its documents.
 
 use std::iter::repeat_n;
 use std::sync::Arc;
@@ -37,11 +37,11 @@ pub struct SharedShardState {
     pub leading: RwLock<Option<Arc<LeaderState>>>,
     /// The shard's earliest stored deadline, for example the end of a lease.
     pub next_due: watch::Sender<Option<Timestamp>>,
-    /// The documents that the compactor has yet to check.
+    /// The documents that the background compactor has yet to check for a due compaction.
     pub marks: Marks,
     /// Edited documents for which a version has yet to be saved automatically.
     pub edited: Edited,
-    /// Totals of the queue items that this replica handled while it was leader.
+    /// Running totals of queue item counts. They cover only the time in which this replica was the leader.
     pub queues: CumulativeQueueCounts,
     pub instruments: Arc<HostInstruments>,
 }
@@ -78,9 +78,11 @@ pub struct ShardMachine {
     group: GroupId,
     engine: Arc<dyn Engine>,
     signals: Arc<SharedShardState>,
-    /// Notifications (effects) that the last applied entries produced, kept until `written` handles them.
+    /// Notifications for the host that the last applied log entries produced. They wait here until the entries' changes
+    /// are written to storage, and the method `written` handles them.
     effects: Vec<Effect>,
-    /// Item counts of the last applied entries, not yet added to the metrics.
+    /// Numbers of queue items that the last applied log entries sent, delivered, acknowledged and so on. These numbers
+    /// are not yet added to the metrics.
     tally: Tally,
     /// The kind of queue operation of each command in the entry being applied. This is a field, not a local variable,
     /// only to reuse the allocation.

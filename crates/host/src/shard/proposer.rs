@@ -4,8 +4,9 @@
 //! proposer submits entries one after another, so commands reach the log in the order in which they were queued.
 //!
 //! Normally one entry is in flight, and the commands that arrive during its round trip form the next entry. If enough
-//! commands are waiting, the proposer starts a second entry without waiting for the first. An entry that holds only
-//! queue leases and acks may be held back briefly, to share an entry with the next send ([`anticipation`]).
+//! commands are waiting, the proposer starts a second entry without waiting for the first. If only queue leases and
+//! acks are waiting, the proposer may delay them briefly, so that they share an entry with the next queue send
+//! ([`anticipation`]).
 
 mod anticipation;
 
@@ -32,11 +33,12 @@ use crate::shard::time::ShardTime;
 use crate::shard::write_throttle::{Overloaded, WriteThrottle};
 
 /// Maximum number of commands of one shard that are queued or in flight. A command that combines several sends counts
-/// once per send, and a commit counts once per write. The value equals two log entries of maximum size; a longer queue
-/// would only add latency.
+/// once per send, and a commit counts once per write. This many commands fill two log entries of maximum size; a longer
+/// queue would only add latency.
 ///
-/// At the limit, the host rejects unary calls and stops reading frames from sessions. Waiting sessions get free
-/// capacity first come, first served, so a session with many frames cannot starve a session with one frame.
+/// At the limit, the host rejects unary calls and stops reading frames from sessions. As capacity frees up, the waiting
+/// sessions get it in the order in which they began to wait. A session with many frames therefore cannot starve a
+/// session with one frame.
 pub const MAX_QUEUED_COMMANDS: usize = 2_048;
 
 /// Reason why a proposed command has no outcome.
@@ -227,13 +229,14 @@ impl ProposerLoop {
         while self.proposals.recv().await.is_some() {}
         // Wait for the entries in flight. They complete or fail soon, because leadership has ended or is about to.
         while under_way.next().await.is_some() {}
-        // Tell the shard that its leader state has ended. The shard may not know yet, because Raft can refuse proposals
-        // without reporting a change of leadership.
+        // Tell the shard to stop acting as leader. The shard may not have noticed yet, because Raft can refuse
+        // proposals without reporting a change of leadership.
         ended.cancel();
     }
 }
 
-/// The proposals collected for the next log entry, up to an entry's limits on commands and bytes.
+/// The proposals collected for the next log entry. They stay within an entry's limits on the number of commands and
+/// bytes.
 #[derive(Default)]
 struct Gathered {
     proposals: Vec<Proposal>,
@@ -252,7 +255,8 @@ impl Gathered {
         self.next.is_some() || self.commands >= MAX_BATCH_COMMANDS || self.bytes >= MAX_BATCH_BYTES
     }
 
-    /// True if enough commands or bytes are collected to start a second log entry while the first is still in flight.
+    /// True if enough commands or bytes are waiting to justify a second log entry while the previous entry is still
+    /// being replicated.
     fn has_enough_to_start_second_log_entry(&self) -> bool {
         self.commands >= SECOND_ENTRY_COMMANDS || self.bytes >= SECOND_ENTRY_BYTES
     }
@@ -307,8 +311,8 @@ async fn begin(
     loop {
         match group.begin(payload.clone(), Some(term)).await {
             Ok(proposed) => return Some(Entry { proposed, waiting, begun, _passage: passage }),
-            // Keep retrying. If this entry were given up, later commands could reach the log without the commands
-            // queued before them.
+            // Keep retrying. Giving up on this log entry would break the order of commands: those queued behind it
+            // could still reach the log.
             Err(ProposeError::Overloaded) => tokio::time::sleep(OVERLOADED_PAUSE).await,
             Err(failure) => {
                 refuse(waiting, &failure);
@@ -318,18 +322,18 @@ async fn begin(
     }
 }
 
-/// An entry in flight and the callers that wait for it.
+/// A log entry that was proposed and has not completed yet, and the callers that wait for it.
 struct Entry {
     proposed: Proposed,
     waiting: Vec<Waiting>,
     begun: Instant,
-    /// Tracing state; dropped when the entry completes.
+    /// Trace spans of the entry's writes. They are dropped when the entry completes.
     _passage: Passage,
 }
 
 impl Entry {
     /// Waits until the log entry is applied, and sends the outcomes to the waiting callers. Returns the entry's
-    /// latency, or `None` if the entry failed because leadership ended.
+    /// latency, or `None` if the proposal failed, for example because this replica stopped leading.
     async fn end(self, instruments: &HostInstruments) -> Option<Duration> {
         match self.proposed.outcome().await {
             Ok(reply) => match reply.downcast::<Vec<Outcome>>() {
@@ -356,8 +360,8 @@ impl Entry {
 fn refuse(waiting: Vec<Waiting>, failure: &ProposeError) {
     let failure = match failure {
         ProposeError::NotLeader { .. } => ProposalFailure::NotLeader,
-        // `begin` retries on `Overloaded` while it submits an entry. An `Overloaded` error here came after the
-        // submission, so the entry may or may not be committed.
+        // An `Overloaded` error before the entry is submitted never reaches this code, because `begin` retries it. So
+        // this error came after the submission, and the entry may or may not be committed.
         ProposeError::Unknown | ProposeError::Stopped | ProposeError::Overloaded => ProposalFailure::Unknown,
     };
     for waiting in waiting {

@@ -52,8 +52,9 @@ impl Streams {
         ended
     }
 
-    /// Unregisters a stream that ended by itself. Calls `left` only if the stream was the session's newest stream; if a
-    /// newer stream exists, the session is still present. No newer stream can register until `left` returns.
+    /// Unregisters a stream that ended by itself. Calls the callback `left` only if the stream was the session's
+    /// newest; otherwise the client is still connected through a newer stream. No new stream can register until `left`
+    /// returns.
     pub fn leave(&self, session: SessionId, attachment: AttachmentNumber, left: impl FnOnce()) {
         let mut attached = self.attached.lock();
         if attached.get(&session).is_some_and(|present| present.attachment == attachment) {

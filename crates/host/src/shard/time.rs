@@ -38,8 +38,8 @@ impl ShardTime {
 
     /// Returns the shard's current time, which is also the timestamp for an entry proposed now.
     ///
-    /// If no other voter's clock is known, the time advances with the monotonic clock only. The local wall clock is not
-    /// used in that case, because it may jump.
+    /// If no other voter has reported its wall clock, the time advances with the monotonic clock only. The local wall
+    /// clock alone is not trusted, because it may jump.
     pub fn stamp(&self) -> Timestamp {
         let others = self.voters.others();
         let monotonic = self.clock.monotonic();

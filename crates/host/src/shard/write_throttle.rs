@@ -10,8 +10,9 @@ use std::time::Duration;
 use conclave_storage::Engine;
 use conclave_telemetry::instruments::HostInstruments;
 
-/// Parameters of the write delay. Store pressure measures how far RocksDB is behind with flushes and compactions. A
-/// write of 64 KiB waits 1 ms at a pressure of 0.1, 30 ms at 0.5, and one second at 1.
+/// This constant and `STEEPNESS` determine how long the host delays a write. The delay grows with the store's pressure,
+/// which measures how far RocksDB is behind with flushes and compactions. A write of 64 KiB waits 1 ms at a pressure of
+/// 0.1, 30 ms at 0.5, and one second at 1.
 const WAIT_MS_PER_BYTE: f64 = 1.0 / 65_536.0;
 const STEEPNESS: f64 = 7.0;
 /// Maximum time for which the host delays a write. If the computed delay is longer, the host refuses the call and tells

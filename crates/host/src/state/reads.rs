@@ -3,13 +3,13 @@
 //! A state entry counts as expired only when the timestamp of the last applied log entry (the applied clock) has passed
 //! its expiry time. The leader's own clock cannot decide expiry, for two reasons:
 //!
-//! - A renewal with an earlier timestamp may still be on its way through the log.
-//! - The next leader's clock may be behind, which would bring the entry back.
+//! - A write that renews the state entry, stamped before the expiry time, may not be applied yet.
+//! - The next leader's clock may be behind, so an entry that was reported as expired would reappear.
 //!
-//! A read may find a state entry that has expired by the leader's clock, but not yet by the time stamp of the last
+//! A read may find a state entry that has expired by the leader's clock, but not yet by the timestamp of the last
 //! applied log entry. The leader then commits a log entry with its current time
-//! ([`commit_log_entry_with_current_time`]), and reads again. Once one reader has seen a state entry as expired, all
-//! later reads and write conditions also see it as expired.
+//! ([`commit_log_entry_with_current_time`]), and reads again. This way, once one reader has seen a state entry as
+//! expired, all later reads and conditional writes do too.
 
 use conclave_proto::v1;
 use conclave_proto::v1::ErrorReason;
@@ -52,8 +52,8 @@ async fn commit_log_entry_with_current_time(at: RoomOnLeader<'_>) -> Result<(), 
     at.leading.proposer.propose_waiting_for_capacity(command).await.map(drop).map_err(|_| at.shard.not_leader_error())
 }
 
-/// Commits a log entry with the leader's current time if any state entry may have expired by now. Snapshots that are
-/// taken afterwards omit the expired entries.
+/// If a key-value entry may have expired by now, commits a log entry that advances the shard's clock to the leader's
+/// current time. Snapshots that are taken afterwards omit the expired key-value entries.
 pub async fn commit_current_time_if_state_entries_may_have_expired(at: RoomOnLeader<'_>) -> Result<(), Fault> {
     let header = view(at, &at.shard.snapshot_tables())?.header().map_err(broken)?;
     if header.may_have_expired_entries_at(at.leading.time.stamp()) {
@@ -161,9 +161,10 @@ pub async fn list_entries(
     })
 }
 
-/// Speeds up the write condition "nothing under `prefix` changed after `since`". Scans the stored changes now, and
-/// returns a revision at or after `since` up to which nothing under `prefix` changed. The condition has the same result
-/// with the returned revision, but the state machine has far fewer changes to scan.
+/// Speeds up the write condition "nothing under `prefix` changed after `since`". Scans the stored changes before the
+/// write is proposed, and returns a revision at or after `since` up to which nothing under `prefix` changed. The caller
+/// can use that revision in place of `since`. The condition then has the same result, but the state machine has far
+/// fewer changes to scan.
 pub async fn latest_revision_before_prefix_change(
     at: RoomOnLeader<'_>,
     prefix: &KeyPrefix,
@@ -173,9 +174,9 @@ pub async fn latest_revision_before_prefix_change(
     Ok(revision_before_first_change_under_prefix(&view(at, &tables)?, prefix, since).await?.unwrap_or(since))
 }
 
-/// Returns the highest revision up to which no key under `prefix` has changed since the revision `since`. If no such
-/// key changed at all, the result is the view's revision. Returns `None` if the view does not have all changes after
-/// `since`.
+/// Finds the first change of a key under `prefix` after the revision `since`, and returns the revision just before that
+/// change. If there is no such change, returns the view's revision. Returns `None` if the view does not have all
+/// changes after `since`.
 async fn revision_before_first_change_under_prefix(
     view: &StateView<'_, SnapshotTables>,
     prefix: &KeyPrefix,
@@ -218,7 +219,8 @@ pub async fn list_changes(
         let field = if request.page_token.is_empty() { "after_revision" } else { "page_token" };
         return Err(Fault::revision_too_old(field, kept_after.0));
     }
-    // Keep reading until a change of a selected key is found, so that only the last page of the listing can be empty.
+    // A read may find no change to the requested keys. Keep reading until one is found, so that only the last page of
+    // the listing can be empty.
     let (mut events, mut read_to) = (Vec::new(), after.max(kept_after));
     let mut commits = CommitLookup::new(at.shard, &tables, at.room);
     while events.is_empty() && read_to < view.revision {

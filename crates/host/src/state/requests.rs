@@ -72,9 +72,9 @@ pub async fn condition(
     }))
 }
 
-/// Validates and authorizes the condition that nothing under a prefix has changed. Returns the prefix and the revision
-/// after which the state machine must look for changes. `field` is the name of the request field that errors about the
-/// prefix report.
+/// Validates the write condition "no key under this prefix has changed", and checks that the caller may read the
+/// prefix. Returns the prefix and the revision after which the state machine must look for changes. An error about the
+/// prefix names `field` as the faulty request field.
 pub async fn unchanged_prefix(
     at: RoomOnLeader<'_>,
     claims: &Claims,

@@ -4,8 +4,8 @@
 //! must start again. The winning client gets its response first, so it tends to win the next round too.
 //!
 //! With turns, the leader answers one client's read, and holds back the next client's read until the entry has changed.
-//! A turn is not a lock: a turn delays only other reads with `for_update`, and exists only in the leader's memory. The
-//! write's condition alone guarantees correctness.
+//! A turn is not a lock: it delays only other reads that set `for_update`, and exists only in the leader's memory.
+//! Correctness does not depend on turns, only on the condition of each write.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,14 +19,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 /// Time that a client gets to write a key after reading it, before the next waiting client's read is answered. The time
 /// covers the client's round trip and one commit.
 const TURN: Duration = Duration::from_millis(100);
-/// Maximum time that a read waits for its turn at a key. After this time the leader answers the read anyway, so clients
-/// that never write cannot block other clients.
+/// Maximum time that a read with `for_update` waits for the earlier readers of its key to write. After this time the
+/// leader answers the read anyway, so clients that never write cannot block other clients.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// Minimum number of tracked keys at which a cleanup runs. A cleanup forgets the keys at which no client waits or has a
-/// turn.
+/// Minimum number of tracked keys at which a cleanup runs. A cleanup forgets each key that no client is currently
+/// updating or waiting to update.
 const MIN_KEYS_TO_SWEEP: usize = 64;
 
-/// Tracks, for each state key of a shard, the clients that take turns at reading and updating the key.
+/// Makes the clients that want to read and then update the same state key do so one at a time. Holds one waiting line
+/// for each such key of a shard.
 #[derive(Default)]
 pub struct Turns(Mutex<Keys>);
 
@@ -37,24 +38,28 @@ struct Keys {
     left_by_sweep: usize,
 }
 
-/// The queue of clients that wait for their turn to read and update one key.
+/// The clients that wait to read one key with `for_update`. The leader answers them one at a time, so that each has
+/// time (its turn) to write the key.
 struct Line {
-    /// Semaphore with one permit, held by the first waiting client. The semaphore serves the other clients in order of
-    /// arrival.
+    /// Semaphore with one permit, held by the client at the front of the queue. The other clients get the permit in
+    /// order of arrival.
     front: Semaphore,
-    /// Time at which the current client's turn expires; `None` if the turn has ended early or no client has had a turn.
+    /// Time at which the current client's turn to read and update the key expires. `None` if the turn has ended early
+    /// or no client has had a turn.
     turn_ends: watch::Sender<Option<Instant>>,
 }
 
 impl Turns {
-    /// Waits until all earlier clients have had their turn to read and update this key, then starts the caller's turn.
+    /// Waits until each client that asked earlier has had its chance to read and update this key. Clients that ask
+    /// later then wait for the caller.
     pub async fn wait_for_turn_to_update_key(&self, room: RoomUid, key: &EntryKey) {
         let line = self.line(room, key);
         let _ = timeout(MAX_WAIT, line.wait_for_current_turn_then_start_next()).await;
     }
 
-    /// Ends the current client's turn to read and update a key, because the key's entry has changed. Either this client
-    /// has made its write, or another write has made this client's read outdated.
+    /// Ends the current turn on a key, because the key's entry has changed. Clients that read a key in order to update
+    /// it take turns. A change means that the current client has made its write, or that another write has made its
+    /// read outdated.
     pub fn end_turn_after_entry_change(&self, room: RoomUid, key: &EntryKey) {
         let keys = self.0.lock();
         if !keys.lines.is_empty()

@@ -15,9 +15,9 @@ const LEASE: Duration = Duration::from_secs(30);
 /// hash slot (2) and room number (8).
 const AFTER_ROOM: usize = 2 + 1 + 2 + 8;
 
-/// Waits until a host's replica stores queue items, then corrupts the packs that hold them. A pack is one stored record
-/// with several items. The test corrupts packs because the host reads them from the store for a delivery. The host
-/// would not notice corruption of a record that it has cached.
+/// Waits until a host's replica stores queue items, then corrupts the records that hold them (packs of several items
+/// each). The test chooses these records because the host reads them from the store to deliver an item. The host would
+/// not notice the corruption of a record that it has cached.
 async fn corrupt_stored_items(cluster: &Cluster, host: usize, group: GroupId) {
     let [high, low] = group.0.to_be_bytes();
     let rooms = KeyRange { from: vec![high, low, 0x02], to: vec![high, low, 0x03] };

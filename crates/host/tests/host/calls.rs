@@ -213,7 +213,7 @@ impl Stream {
         let _ = self.frames.try_send(v1::ClientFrame { sequence, acknowledged: 0, subscription, body: Some(body) });
     }
 
-    /// Sends a frame without a request, which only acknowledges the replies up to sequence number `acknowledged`.
+    /// Acknowledges the replies up to sequence number `acknowledged`, by sending a frame that contains no request.
     pub fn acknowledge(&self, acknowledged: u64) {
         let _ = self.frames.try_send(v1::ClientFrame { acknowledged, ..Default::default() });
     }
@@ -231,7 +231,8 @@ impl Stream {
         frame.body.expect("a reply has a body")
     }
 
-    /// Returns the response to a send, which includes the number of its first item.
+    /// Waits for the reply to the `SendItems` frame numbered `sequence`. The reply includes the number of the first
+    /// sent item.
     pub async fn sent(&mut self, sequence: u64) -> v1::SendItemsResponse {
         match self.reply(sequence).await {
             Body::SendItems(response) => response,
@@ -262,8 +263,9 @@ impl Stream {
         }
     }
 
-    /// Waits until the host has started to process all frames sent so far. Sends `GetQueue` and then a ping, and waits
-    /// for each reply. Between these two replies, the host polls the pending work of the earlier frames.
+    /// Waits until the host has started to process all frames sent so far. Sends `GetQueue`, awaits its reply, and then
+    /// does the same with a ping. The second round trip is needed because the host polls the futures of the earlier
+    /// frames between the two replies.
     pub async fn settle(&mut self, sequence: u64, queue: &str) {
         self.ask(sequence, get_queue(queue));
         assert!(matches!(self.reply(sequence).await, Body::GetQueue(_)));
@@ -313,7 +315,7 @@ pub fn send(queue: &str, body: &str) -> Asked {
     Asked::SendItems(items(queue, &[body]))
 }
 
-/// Builds a send of `count` items of `item_bytes` each, for flow-control tests.
+/// Builds a `SendItems` frame with `count` items of `item_bytes` bytes each, for flow-control tests.
 pub fn send_items_frame_with_sizes(queue: &str, item_bytes: usize, count: usize) -> Asked {
     let item = v1::NewItem { body: vec![b'x'; item_bytes].into(), ..Default::default() };
     Asked::SendItems(v1::SendItemsRequest { parent: queue.into(), items: vec![item; count], ..Default::default() })

@@ -1,4 +1,4 @@
-//! Tests that a host trusts only claims signed by a gateway.
+//! Tests that a host trusts a caller's identity and permissions (its claims) only if a gateway has signed them.
 
 use std::time::Duration;
 

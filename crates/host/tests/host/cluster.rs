@@ -49,7 +49,7 @@ impl TestClock {
         self.passed_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
 
-    /// Sets only the wall clock forward, so that it is wrong from then on.
+    /// Moves the wall clock forward by `by`, but not the monotonic clock. The wall clock is wrong from then on.
     pub fn jump(&self, by: Duration) {
         self.jumped_ms.fetch_add(by.as_millis() as u64, Ordering::SeqCst);
     }
@@ -93,7 +93,7 @@ fn cluster_token() -> ClusterToken {
     "the token of the host tests".parse().expect("a valid token")
 }
 
-/// The state of a host that survives when it is killed.
+/// The state of a test host that is kept when the host is killed and restarted.
 struct HostState {
     address: String,
     hosts: Vec<String>,
@@ -178,7 +178,7 @@ impl Cluster {
         self.running[host] = Some(self.seeds[host].start().await);
     }
 
-    /// Waits until this host's table shows every shard as active.
+    /// Waits until this host's copy of the cluster table shows every shard as active.
     pub async fn active(&self, host: usize) -> Arc<ClusterTable> {
         let table = self.running[host].as_ref().expect("a running host").host.table();
         wait_for_table_where(table, |table| table.shards.iter().all(|shard| shard.state == ShardState::Active)).await

@@ -40,8 +40,8 @@ async fn retry_after_a_leader_change_gets_the_original_result() {
         again.ask(sequence, send(JOBS, "once"));
     }
     again.ask(11, receive(JOBS, Duration::ZERO, Duration::from_secs(600)));
-    // The reply to `ReceiveItems` may arrive before the replies to the earlier sends. The host keeps request order only
-    // for replies to writes and reads, and a receive counts as neither.
+    // The reply to `ReceiveItems` may arrive before the replies to the earlier sends. The host answers most requests in
+    // order, but answers a receive as soon as it completes.
     let mut sent = Vec::new();
     let mut received = None;
     while sent.len() < 10 || received.is_none() {

@@ -1,6 +1,7 @@
-//! Tests the host's contract with gateways on real hosts: Raft groups on memory engines, gRPC over loopback.
+//! Tests the behaviour that gateways rely on, against real hosts. The hosts run Raft groups on in-memory storage
+//! engines, and serve gRPC over loopback.
 //!
-//! The tests act as a gateway: they find the leader from the hosts' hints, sign claims with the cluster's secret and
+//! The tests act as a gateway: they ask the hosts which one is the leader, sign claims with the cluster's secret and
 //! call the public services. [`cluster`] starts, kills and drains hosts; [`calls`] is the client.
 
 mod awareness;

@@ -158,8 +158,8 @@ async fn ephemeral_message_reaches_the_named_or_all_participants_but_never_its_s
 
     ada.ask(6, Asked::SendEphemeral(ephemeral(&["dan"], "to nobody")));
     assert_eq!(ada.refused(6).await, ErrorReason::ParticipantNotFound);
-    // Check that Ada did not receive her own messages: Bob sends her a message, and it must be the first one waiting on
-    // her stream.
+    // Check that Ada did not receive the messages that she sent. Bob sends her a message, and it must be the first one
+    // waiting on her stream.
     bob.ask(3, Asked::SendEphemeral(ephemeral(&["ada"], "hello")));
     assert_eq!(bob.read_send_ephemeral_reply(3).await.receiver_count, 1);
     assert_eq!(ada.heard().await, ("bob".into(), "hello".into(), vec!["ada".into()]));

@@ -186,7 +186,8 @@ async fn presence_watcher_gets_a_snapshot_and_then_changes() {
 
 #[tokio::test]
 async fn participant_with_a_broken_stream_is_removed_only_when_its_lease_expires() {
-    // Two cases: the client goes silent, or its gateway resets the stream.
+    // Test two ways in which a stream breaks. First the client goes silent, and in the second case its gateway resets
+    // the stream.
     assert_participant_is_removed_at_lease_expiry(|session| Box::new(session.cut())).await;
     assert_participant_is_removed_at_lease_expiry(|session| {
         session.reset();
@@ -204,7 +205,7 @@ async fn assert_participant_is_removed_at_lease_expiry(cut: fn(Stream) -> Box<dy
     session.attached(1).await;
     let mut watcher = bob.watch(&["ada"]).await;
 
-    // Every frame renews the lease.
+    // Every session frame, even a ping, renews the participant's presence lease.
     for _ in 0..3 {
         cluster.clock(host).advance(LEASE / 2);
         session.pong().await;
@@ -238,8 +239,8 @@ async fn participant_name_in_use_is_refused_unless_replace_is_set() {
     assert_ne!(after.uid, before.uid);
     assert_eq!(watcher.told().await, (Change::Detached, "ada".into()));
     assert_eq!(watcher.told().await, (Change::Attached, "ada".into()));
-    // Close the old session, whose participant was replaced. The new participant with the same name must stay in the
-    // room.
+    // Close the old session, whose participant was replaced by a new one of the same name. The new participant must
+    // stay in the room.
     let mut rest = crashed.close();
     assert_eq!(rest.message().await.unwrap(), None);
     assert_eq!(ada.present().await, ["ada"]);

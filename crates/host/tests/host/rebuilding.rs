@@ -73,8 +73,9 @@ async fn write(callers: Vec<Caller>, acknowledged: Arc<AtomicU64>, stop: Cancell
     }
 }
 
-/// Waits until `host` is rebuilt, and returns the cluster table. The host must use store number `store`, and each Raft
-/// group must have exactly the voters that the cluster table lists.
+/// Waits until the replicas of `host` are rebuilt, and returns the cluster table. The rebuild is complete when the host
+/// uses its database with the generation number `store`, and each Raft group has exactly the voters that the cluster
+/// table lists.
 async fn rebuilt(cluster: &Cluster, host: usize, store: u32) -> Arc<ClusterTable> {
     let looks = async {
         loop {

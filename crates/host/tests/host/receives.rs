@@ -98,7 +98,8 @@ async fn non_waiting_receive_does_not_reorder_waiting_receivers() {
     let mut second = waiting(&ada, LONG_LEASE).await;
     for item in 1..=20 {
         // Send an item, and try to take it with a non-waiting receive. Repeat until a waiting receiver gets the item
-        // instead. That receiver must be `first`, however many items the non-waiting receive took before.
+        // instead. That receiver must be `first`: the non-waiting receives must not have changed the order of the
+        // waiting receivers.
         ada.send(items(JOBS, &["work"])).await.unwrap();
         if !ada.receive(receive_request(JOBS, NO_WAIT, LONG_LEASE)).await.unwrap().is_empty() {
             continue;

@@ -23,7 +23,7 @@ async fn call_to_a_follower_is_refused_with_the_leaders_address() {
     let cluster = Cluster::start(THREE_HOSTS).await;
     let (leader, _, _) = cluster.with_room("lab", "ada").await;
     let follower = cluster.caller((leader + 1) % 3, "ada").await;
-    // The first responses may arrive before the follower knows its leader.
+    // Retry until the refusal names the leader. The follower may not know its leader yet when the first calls arrive.
     let named = async {
         loop {
             let status = follower.get_room("lab").await.expect_err("a follower serves nobody");

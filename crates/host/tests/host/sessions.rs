@@ -89,8 +89,7 @@ async fn resuming_a_session_ends_its_older_stream_and_refuses_that_streams_frame
     assert_eq!(older.end().await, ErrorReason::Superseded);
     assert_eq!(ada.queue(JOBS).await.unwrap().size, 2);
 
-    // The client has used the session on the stream `newer`, so the resume token from the stream `older` is no longer
-    // valid.
+    // The client has sent a write on the stream `newer`, which invalidates the resume token from the stream `older`.
     assert_eq!(refusal(ada.resume("lab", older.token(), 2).await), ErrorReason::Superseded);
     newer.ask(3, send(JOBS, "still here"));
     newer.sent(3).await;

@@ -1,4 +1,4 @@
-//! Tests that a wrong wall clock on one host changes the expiry of a lease by at most two seconds.
+//! Tests that a wrong wall clock on one host shifts the time at which a queue lease expires by at most two seconds.
 
 use std::time::Duration;
 

@@ -44,7 +44,8 @@ fn find_response_in_sse_events(events: &str) -> Option<Value> {
     data.filter_map(|data| serde_json::from_str::<Value>(data).ok()).find(|message| message.get("id").is_some())
 }
 
-/// Reads `{error, message}` or a JSON-RPC error. Any other body comes from a proxy or another kind of server.
+/// Parses the body of an error response, which is `{error, message}` or a JSON-RPC error. Any other body is assumed to
+/// come from a proxy or from a server that is not a gateway, and gets a generic message.
 fn refusal(status: StatusCode, body: &Value) -> Refusal {
     let message = body["message"].as_str().or(body["error"]["message"].as_str());
     let unexpected = || match status.as_u16() {

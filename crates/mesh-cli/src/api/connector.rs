@@ -19,7 +19,7 @@ const KEEPALIVE: Duration = Duration::from_secs(30);
 
 pub(super) type Connector = HttpsConnector<HttpConnector>;
 
-/// Returns a connector. Reads root certificates only if `address` needs them.
+/// Returns an HTTP connector for `address`. Reads the root certificates only for an `https` address.
 pub(super) fn for_address(address: &str) -> Result<Connector> {
     let roots = if address.starts_with("https://") { trusted_roots()? } else { RootCertStore::empty() };
     let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))

@@ -1,7 +1,8 @@
-//! Relays one request, and repeats it while the gateway is unavailable.
+//! Relays one MCP request from the editor to the gateway, and retries it while the gateway is unavailable.
 //!
-//! Repeating is safe: all attempts of a tool call carry the same `Conclave-Call`, so the call has one effect. A wait
-//! confirms only the messages up to its `after`, so a repeated wait loses nothing.
+//! Repeating is safe. All attempts of a tool call carry the same `Conclave-Call` header, so the call takes effect only
+//! once. A call of the `wait` tool marks messages as received only up to its argument `after`, so repeating it loses no
+//! message.
 
 use std::io::Write;
 use std::time::Duration;
@@ -21,10 +22,10 @@ use super::request::{Request, is_response};
 use super::stdio::Output;
 use crate::api::Api;
 
-/// Longest gateway outage during which the bridge keeps retrying a tool call.
+/// Longest gateway outage during which the bridge (the editor's local MCP server) keeps retrying a tool call.
 const MAX_OUTAGE: Duration = Duration::from_secs(45);
-/// Time for which the bridge retries a request that is not a tool call. An editor sends such requests while it starts,
-/// and waits only briefly for their answers.
+/// Time for which the bridge retries an MCP request other than a tool call. The time is short, because an editor sends
+/// these requests while it starts, and waits only briefly for their answers.
 const MAX_OUTAGE_AT_START: Duration = Duration::from_secs(3);
 /// Extra time that the gateway gets to answer after a call's time limit (`--hold`) has passed. This must stay below ten
 /// seconds, because `setup` sets `--hold` ten seconds below the editor's own timeout.
@@ -32,8 +33,8 @@ const GRACE: Duration = Duration::from_secs(7);
 /// Time without any data after which a connection counts as lost. A gateway sends a keep-alive (a server-sent events
 /// comment) every 15 seconds.
 const MAX_SILENCE: Duration = Duration::from_secs(25);
-/// A gateway counts as recovered once it has kept responding to one attempt for this long. The next failure then starts
-/// a new outage.
+/// A gateway counts as recovered once it has kept one attempt of a call alive for this long, by sending data or
+/// keep-alives. A later failure then counts as a new outage.
 const RECOVERED_AFTER: Duration = Duration::from_secs(14);
 /// The pause between attempts starts at `FIRST_PAUSE` and doubles up to `MAX_PAUSE`.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
@@ -47,7 +48,7 @@ pub(super) struct Call<'a> {
     request: &'a Request,
     start: Instant,
     attempt_start: Instant,
-    /// Time at which the gateway last sent a part of an event stream.
+    /// Time at which the gateway last sent data on this call's stream of server-sent events.
     last_heard: Instant,
     progress: Progress,
 }
@@ -58,7 +59,8 @@ impl<'a> Call<'a> {
         Call { gateway, output, request, start, attempt_start: start, last_heard: start, progress: Progress::default() }
     }
 
-    /// Returns the response for the editor. Dropping the future closes the HTTP request.
+    /// Relays the request to the gateway, and returns the response for the editor. Dropping the future cancels the HTTP
+    /// request.
     pub(super) async fn answer(mut self) -> Value {
         let outcome = self.repeat_until_answered().await;
         if self.request.method() == "tools/list" {
@@ -75,13 +77,14 @@ impl<'a> Call<'a> {
                 failure.fallback_response(self.request)
             }
         };
-        // The gateway's error has no id if the gateway refused the request before it read the body.
+        // Copy the request's JSON-RPC id into the response. The gateway's error lacks the id if the gateway refused the
+        // request before reading its body.
         response["id"] = self.request.id().clone();
         if self.request.method() == "initialize" {
             let version = response["result"]["protocolVersion"].as_str().map(str::to_owned);
             self.gateway.negotiated_version.replace(version);
-            // Declare the capability `listChanged`, so that `announce_tools` may later notify the editor that the list
-            // of tools has changed.
+            // Declare the MCP capability `listChanged` in the `initialize` response. It allows `announce_tools` to
+            // notify the editor later that the list of tools has changed.
             if let Some(Value::Object(tools)) = response.pointer_mut("/result/capabilities/tools") {
                 tools.insert("listChanged".to_owned(), true.into());
             }
@@ -122,8 +125,8 @@ impl<'a> Call<'a> {
             self.attempt_start = Instant::now();
             self.progress.offset_seconds = self.start.elapsed().as_secs();
             if let Some(remaining) = self.remaining_wait() {
-                // Retry with the remaining wait time and a new call id. With the old id, the gateway could return the
-                // stored answer of the interrupted wait.
+                // Retry with the remaining wait time and a new call id. The gateway would treat the old id as a
+                // repeated call, and could return the answer that it stored for the interrupted call.
                 request = self.request.with_wait_time(remaining);
                 call_id = self.gateway.new_call_id();
             }
@@ -151,7 +154,8 @@ impl<'a> Call<'a> {
         if may_be_response && is_response(&body) { Ok(body) } else { Err(Failure::from_status(status, &body)) }
     }
 
-    /// Passes progress on to the editor until the response arrives.
+    /// Reads the gateway's server-sent events until the response arrives, and returns it. Forwards progress
+    /// notifications to the editor meanwhile.
     async fn follow_events(&mut self, mut body: Incoming) -> Result<Value, Failure> {
         let mut parser = EventParser::default();
         while let Some(chunk) = next_chunk(&mut body).await? {
@@ -171,10 +175,11 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Tells an editor that knows only the stand-in tool to list the tools again. Call this when the gateway has answered.
+/// Tells the editor to list the tools again, if it has only seen the placeholder tool that the bridge offers while the
+/// gateway is unusable. Call this once the gateway has answered.
 pub(super) async fn announce_tools(gateway: &Gateway, output: &Output) {
-    // Notify only an editor that made a handshake. The MCP version without a handshake allows no notification outside
-    // of a request.
+    // Notify the editor only if it made the `initialize` handshake. The newest MCP version has no handshake, and allows
+    // notifications only during a request.
     let had_handshake = gateway.negotiated_version.borrow().is_some();
     if gateway.has_stand_in_tools.take() && had_handshake {
         output.send(&json!({"jsonrpc": "2.0", "method": "notifications/tools/list_changed"})).await;
@@ -208,21 +213,22 @@ fn check_answer_size(bytes: usize) -> Result<(), Failure> {
     Err(Failure::new("unexpected_answer", message))
 }
 
-/// True if the bridge should repeat the call. That is the case after the tool error `unavailable`, and after a `wait`
-/// that a stopping gateway ended early without messages.
+/// True if the bridge should repeat the call. That is the case if the tool failed with `unavailable`. It is also the
+/// case if a `wait` call returned early without messages, as it does when the gateway shuts down.
 fn asks_for_repetition(response: &Value, remaining_wait: Option<Duration>) -> bool {
     // Parse the answer from the result's text, which is always present. `structuredContent` is missing if the tool
     // failed.
     let text = response["result"]["content"][0]["text"].as_str().unwrap_or_default();
     let answer: Value = serde_json::from_str(text).unwrap_or_default();
     let is_empty_wait = answer["timed_out"] == true && answer["messages"] == json!([]) && answer["superseded"] != true;
-    // When the bridge repeats a `wait` call, it rounds the remaining time down to whole seconds. A normal timeout can
-    // thus come up to a second too soon, which must not count as early.
+    // Treat the timeout as early only if more than two seconds remain. When the bridge repeats a `wait` call, it rounds
+    // the remaining time down to whole seconds, so even a normal timeout can come up to a second too soon.
     let is_early = remaining_wait.is_some_and(|remaining| remaining > Duration::from_secs(2));
     answer["error"] == "unavailable" || (is_empty_wait && is_early)
 }
 
-/// Joins the progress of all attempts into one rising series. The gateway counts seconds from zero in each attempt.
+/// Keeps the progress values that the editor sees rising across retries of one call. The gateway reports progress as
+/// elapsed seconds, and starts again at zero in each attempt.
 #[derive(Debug, Default)]
 struct Progress {
     /// Time from the start of the call to the start of the current attempt.
@@ -231,9 +237,9 @@ struct Progress {
 }
 
 impl Progress {
-    /// Adds `offset_seconds` to a progress notification from the gateway, and returns the notification to send to the
-    /// editor. Returns `None` if the message is no progress notification, or if its progress is not higher than the
-    /// last value sent.
+    /// Returns the gateway's progress notification as the editor must see it. Each retry of a call counts its progress
+    /// from zero, so this function adds the seconds that passed before the current attempt. Returns `None` if the
+    /// message is not a progress notification, or if its progress is not higher than the last value sent.
     fn continued(&mut self, mut message: Value) -> Option<Value> {
         if message["method"] != "notifications/progress" {
             return None;

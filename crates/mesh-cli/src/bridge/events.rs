@@ -1,6 +1,6 @@
 //! Extracts the data of server-sent events from the chunks of a response body.
 
-/// Parser state between two chunks.
+/// Parser of server-sent events. Keeps the unfinished line and event from one chunk of the body to the next.
 #[derive(Debug, Default)]
 pub(super) struct EventParser {
     /// The line whose end has not arrived yet.
@@ -10,7 +10,8 @@ pub(super) struct EventParser {
 }
 
 impl EventParser {
-    /// Returns the data of each event that this chunk completes. Skips comments and events without data.
+    /// Parses the next chunk of a stream of server-sent events. Returns the data of each event that the chunk
+    /// completes. Skips comments and events without data.
     pub(super) fn push(&mut self, chunk: &[u8]) -> Vec<Vec<u8>> {
         let mut events = Vec::new();
         for piece in chunk.split_inclusive(|byte| *byte == b'\n') {

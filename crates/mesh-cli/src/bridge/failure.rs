@@ -1,8 +1,8 @@
 //! Turns a failed request to the gateway into an answer that the AI model and its user can read.
 //!
 //! If the handshake with an MCP server fails, an editor hides that server and only writes the reason to a log file. So
-//! the bridge completes the handshake even without the gateway. It then offers one stand-in tool, whose description and
-//! result state why the gateway cannot be used.
+//! this program (the bridge between editor and gateway) completes the handshake even if it cannot use the gateway. It
+//! then offers one stand-in tool, whose description and result state why the gateway cannot be used.
 
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -81,7 +81,8 @@ impl Failure {
             "tools/call" => {
                 let error = json!({"ok": false, "error": self.code, "message": self.message});
                 let content = json!([{"type": "text", "text": error.to_string()}]);
-                // No `structuredContent`, because some editors check even an error against the tool's output schema.
+                // Omit `structuredContent`. Some editors validate that field against the tool's output schema even if
+                // the result is an error.
                 json!({"isError": true, "content": content})
             }
             "initialize" => {
@@ -112,7 +113,8 @@ impl Failure {
             _ => return error_response(request.id(), INTERNAL_ERROR, &self.message),
         };
         if request.declared_protocol_version().is_some() && !request.is_tool_call() {
-            // Forbid caching, so that the editor asks again and gets the gateway's answer.
+            // This result is only the bridge's substitute for the gateway's answer. Forbid caching it, so that the
+            // editor asks again later and gets the real answer.
             result["ttlMs"] = 0.into();
             result["cacheScope"] = "private".into();
         }

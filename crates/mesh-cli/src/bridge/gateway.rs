@@ -35,8 +35,8 @@ pub(super) struct Gateway {
     /// The MCP version that `initialize` agreed on. Stays `None` if the editor uses the stateless MCP version, which
     /// has no `initialize`.
     pub(super) negotiated_version: RefCell<Option<String>>,
-    /// True while the editor's tool list has only the placeholder tool that [`Failure::fallback_response`] offers when the
-    /// gateway does not answer.
+    /// True while the editor's tool list has only a placeholder tool. [`Failure::fallback_response`] gives the editor
+    /// that list when the gateway does not answer.
     pub(super) has_stand_in_tools: Cell<bool>,
     slot: Slot,
     address: Option<String>,
@@ -78,14 +78,14 @@ impl Gateway {
         }
     }
 
-    /// Returns a value for `Conclave-Call` that no other call of any window has.
+    /// Returns a new call id for the header `Conclave-Call`. The id is unique among the calls of all editor windows.
     pub(super) fn new_call_id(&self) -> String {
         self.calls.set(self.calls.get() + 1);
         format!("{}-{}", self.window, self.calls.get())
     }
 
-    /// Returns an API client that authenticates with the user's key. Reads the key first, unless the client is already
-    /// cached.
+    /// Returns an API client that authenticates with the user's key. If no client is cached yet, looks up the key and
+    /// creates one.
     pub(super) async fn find_api(&self) -> Result<Api> {
         let _reading = self.reading_key.lock().await;
         if let Some(api) = self.cached_api() {
@@ -125,8 +125,8 @@ impl Gateway {
         Ok(response)
     }
 
-    /// Tells the gateway that a request is cancelled. Sends nothing in the stateless version of MCP, where closing the
-    /// response already cancels the request.
+    /// Tells the gateway that a request is cancelled. Sends nothing if the request uses the stateless version of MCP.
+    /// In that version, the client cancels a request by closing its HTTP response stream.
     pub(super) async fn cancel(&self, request: &Request) {
         if request.declared_protocol_version().is_none() {
             let params = json!({"requestId": request.id()});
@@ -134,14 +134,14 @@ impl Gateway {
         }
     }
 
-    /// Pings the gateway, which renews this editor window's lease and the agent's claims on tasks. Returns true if the
-    /// gateway accepted the ping.
+    /// Pings the gateway, so that the gateway keeps this running editor active as the agent, and renews the agent's
+    /// claims on tasks. Returns true if the gateway accepted the ping.
     pub(super) async fn ping(&self) -> bool {
         self.notify(&json!({"jsonrpc": "2.0", "id": self.new_call_id(), "method": "ping"})).await
     }
 
-    /// Gives up this editor window's lease on the agent, if it holds the lease, so that another window can act as the
-    /// agent.
+    /// Releases the lease that entitles this editor window to act as the agent, so that another window can take over.
+    /// Has no effect if this window does not hold the lease.
     pub(super) async fn release_agent_lease(&self) {
         let Some(api) = self.cached_api() else { return };
         for _ in 0..FREE_ATTEMPTS {

@@ -12,7 +12,7 @@ pub(super) const INTERNAL_ERROR: i64 = -32603;
 
 /// The version of MCP without a handshake, in which each request names its version in `_meta`.
 pub(super) const STATELESS_VERSION: &str = "2026-07-28";
-/// The versions of MCP that begin with `initialize`, newest first.
+/// The versions of MCP in which a connection begins with an `initialize` request, newest first.
 pub(super) const HANDSHAKE_VERSIONS: [&str; 4] = ["2025-11-25", "2025-06-18", "2025-03-26", "2024-11-05"];
 
 /// One message from the editor.
@@ -23,10 +23,10 @@ pub(super) enum Incoming {
     Cancellation {
         id: Value,
     },
-    /// Any other notification, or a response. The gateway needs neither, because it keeps no session state and sends no
-    /// requests.
+    /// Any other notification, or a response. The bridge does not forward these, because the gateway keeps no session
+    /// state and sends no requests.
     Ignored,
-    /// Not a JSON-RPC message. The id is null if the message has no usable id.
+    /// Not a valid JSON-RPC message. `id` is null if the input has no usable id.
     Invalid {
         id: Value,
     },
@@ -48,7 +48,7 @@ impl Incoming {
     }
 }
 
-/// A JSON object with a method and an id.
+/// A JSON-RPC request: a JSON object with a method and an id.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Request(Value);
 

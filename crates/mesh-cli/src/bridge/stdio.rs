@@ -1,7 +1,7 @@
 //! Reads and writes the editor's messages, one on each line.
 //!
-//! Reading and writing both block, so each runs on its own OS thread outside the tokio runtime. A blocked thread of the
-//! runtime would keep the process from exiting after a signal.
+//! Reading and writing both block, so each runs on its own OS thread outside the tokio runtime. If they blocked one of
+//! the runtime's threads, the process could not exit after a signal.
 
 use std::io::{self, BufRead, Read, Write};
 
@@ -9,10 +9,12 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-/// Longest line that is parsed. The limit is well above the gateway's limit for a request, because only a parsed
-/// request has an id under which the bridge can tell the model that the request is too long.
+/// Maximum length of an input line that is parsed. The limit is well above the gateway's request size limit, so that
+/// the bridge can still parse an oversized request. The bridge needs the request's id to tell the model that the
+/// request is too long.
 pub(super) const MAX_LINE_BYTES: usize = 4 << 20;
-/// Number of lines that may be queued between a thread and the runtime.
+/// Capacity, in lines, of each channel between the tokio runtime and the threads that read standard input and write
+/// standard output.
 const QUEUED_LINES: usize = 8;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -22,7 +24,7 @@ pub(super) enum Line {
     TooLong,
 }
 
-/// The sending side of standard output.
+/// Sender of the channel whose messages are written to standard output.
 pub(super) struct Output(mpsc::Sender<String>);
 
 impl Output {

@@ -1,4 +1,5 @@
-//! Finds entries of the withdrawn `meshcode` package in editors' files and replaces them.
+//! Finds MCP server entries for the withdrawn `meshcode` package in the editors' configuration files, and replaces them
+//! with entries for Conclave.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,14 +23,15 @@ pub(super) struct OldEntry {
     pub name: String,
     pub file: PathBuf,
     editor: &'static Editor,
-    /// The folder whose editor configuration contains this entry, or `None` if the configuration file applies to the
-    /// whole machine.
+    /// The project folder whose editor configuration contains this MCP server entry. `None` if the configuration file
+    /// applies to the whole machine.
     folder: Option<PathBuf>,
     content: Value,
 }
 
-/// Finds entries of the withdrawn `meshcode` package in editors' configuration files. Searches the machine-wide files,
-/// and the files in each workspace, in the current folder and in each folder under `~/meshcode`.
+/// Finds the MCP server entries in editors' configuration files that belong to the withdrawn `meshcode` package.
+/// Searches the machine-wide configuration files. Also searches the configuration files in each known workspace, in the
+/// current folder and in each folder under `~/meshcode`.
 pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
     let old_workspaces = fs::read_dir(machine.home.join(PACKAGE)).into_iter().flatten().flatten();
     let recorded = journal.workspaces.iter().map(|record| record.folder.clone());
@@ -54,15 +56,16 @@ pub(super) fn find(machine: &Machine, journal: &Journal) -> Vec<OldEntry> {
 fn is_old(name: &str, entry: &Value) -> bool {
     let arguments = entry["args"].as_array().into_iter().flatten();
     let words: Vec<&str> = arguments.chain([&entry["command"]]).filter_map(Value::as_str).collect();
-    // Match the file name of a path only in the command, not in the arguments. An unrelated MCP server may have an
-    // argument that is the path of a folder named `meshcode`.
+    // Only the command counts as a match if it is a path that ends in the old package's name. An argument with such a
+    // path does not count, because an unrelated MCP server may be given a folder named `meshcode`.
     let program = entry["command"].as_str().and_then(|command| Path::new(command).file_name()?.to_str());
     let is_bridge = words.contains(&"serve") && words.contains(&"--hold");
     !is_bridge && words.into_iter().chain(program).chain([name]).any(|word| word.starts_with(PACKAGE))
 }
 
 impl OldEntry {
-    /// Offers to replace this old entry in the editor's configuration with a Conclave entry for the same agent.
+    /// Offers to replace this entry of the withdrawn `meshcode` package in the editor's configuration with a Conclave
+    /// entry for the same agent.
     pub(super) async fn replace(
         &self,
         machine: &Machine,
@@ -89,8 +92,8 @@ impl OldEntry {
         Ok(format!("replaced with an entry for {}", request.slot))
     }
 
-    /// Returns the agent that this MCP server entry names. If the entry does not name exactly one agent, returns the
-    /// agent of the workspace that contains the entry.
+    /// Returns the agent that this entry of an editor's MCP configuration refers to. If the entry names no agent or
+    /// several, returns the agent that is set up for the entry's workspace folder.
     fn slot(&self, meshworks: &Meshworks) -> Option<Slot> {
         let slots =
             meshworks.iter().flat_map(|(mesh, agents)| agents.iter().flat_map(move |agent| Slot::new(mesh, agent)));
@@ -101,9 +104,9 @@ impl OldEntry {
         }
     }
 
-    /// Returns true if the meshwork name and the agent name of `slot` both appear in the entry's name, folder,
-    /// arguments or environment variables. Any variable counts, because the `meshcode` package does not document its
-    /// entries.
+    /// Returns true if this configuration entry mentions both the team (meshwork) and the agent of `slot`. Looks in the
+    /// entry's name, folder, arguments and environment variables. Checks all variables, because the `meshcode` package
+    /// does not document which ones it sets.
     fn names(&self, slot: &Slot) -> bool {
         let joined = format!("{}-{}", slot.mesh, slot.agent);
         let variables = self.content["env"].as_object().into_iter().flat_map(|variables| variables.values());

@@ -12,7 +12,8 @@ use crate::setup::{Edit, FileEdits, Format, Request, files};
 use crate::slot::Slot;
 use crate::workspace::Machine;
 
-/// The tools that `--approve` allows, without their prefix. `take_over` is missing because it stops another window.
+/// The MCP tools that `--approve` lets the editor call without asking the user. The names are given without their
+/// prefix. `take_over` is left out, because it stops another running editor from acting as the agent.
 const APPROVED_TOOLS: [&str; 19] = [
     "whoami",
     "wait",
@@ -90,7 +91,7 @@ pub(crate) fn hold_seconds(editor: &Editor, entry: &Value) -> Option<u64> {
     words.iter().flat_map(|word| word.split('=')).skip_while(|word| *word != "--hold").nth(1)?.parse().ok()
 }
 
-/// Joins words into a command for the shell that runs hooks and header helpers.
+/// Quotes and joins words into a shell command. Editors run such commands as hooks, or to obtain HTTP headers.
 pub(crate) fn shell_words(words: &[&str]) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "/._-:".contains(character);
     let quote = |word: &&str| match *word {
@@ -115,8 +116,8 @@ fn stdio_entry(machine: &Machine, program: &Program, request: &Request) -> Resul
     if let Some(key) = editor.forwarded_variables_key {
         entry[key] = json!([KEY_VARIABLE]);
     }
-    // Editors pass few environment variables on to the MCP servers that they start. The server's configuration entry
-    // must therefore name the CA file.
+    // An editor passes few of its environment variables on to the MCP servers that it starts, so `CONCLAVE_TLS_CA` may
+    // not reach the server. Set that variable in the server's configuration entry.
     if let Some(file) = machine.tls_ca.as_ref().filter(|_| address.starts_with("https://")) {
         entry["env"] = json!({"CONCLAVE_TLS_CA": path_text(file)?});
     }

@@ -15,8 +15,8 @@ use crate::slot::Slot;
 const SERVICE: &str = "conclave-mesh";
 /// Time limit for reaching the keychain, which may have to start first.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for one operation. The keychain may ask the user for a password, but editors wait only 60 seconds for
-/// the bridge to start.
+/// Time limit for one keychain operation. It is long, because the keychain may ask the user for a password. It stays
+/// below the 60 seconds that editors wait for the MCP bridge to start.
 const OPERATION_LIMIT: Duration = Duration::from_secs(45);
 
 /// The name of one secret in the keychain.
@@ -24,8 +24,8 @@ const OPERATION_LIMIT: Duration = Duration::from_secs(45);
 pub(crate) struct Entry(String);
 
 impl Entry {
-    /// Returns the keychain entry for a guest's key to the agent `slot`. If `slot` is `None`, returns the entry for the
-    /// account's key.
+    /// Returns the keychain entry that holds the key with which a guest acts as the agent `slot`. If `slot` is `None`,
+    /// returns the entry that holds the account's key.
     pub fn for_key(address: &str, slot: Option<&Slot>) -> Entry {
         match slot {
             Some(slot) => Entry(format!("guest {slot} at {address}")),
@@ -33,7 +33,8 @@ impl Entry {
         }
     }
 
-    /// Returns the keychain entry for the secret that is needed to repeat an interrupted `join`.
+    /// Returns the keychain entry that holds a secret while `join` runs. If `join` is interrupted, the next attempt
+    /// needs that secret.
     pub fn for_unfinished_join(address: &str) -> Entry {
         Entry(format!("unfinished join at {address}"))
     }

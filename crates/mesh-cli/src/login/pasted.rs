@@ -21,8 +21,8 @@ pub(crate) struct Invite {
     pub address: Option<String>,
 }
 
-/// Returns the gateway's base URL. An address without a scheme gets `https`, so that a key is never sent over the
-/// network unencrypted by default. Only a loopback address gets `http`.
+/// Turns an address that the user entered into the gateway's base URL. If the address has no scheme, uses `http` for a
+/// loopback address and `https` for any other. So by default, a key is never sent over the network unencrypted.
 pub(crate) fn address(text: &str) -> Result<String> {
     let text = unquoted(text).split(['?', '#']).next().unwrap_or_default();
     let is_secret = SECRET_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
@@ -42,7 +42,7 @@ pub(crate) fn address(text: &str) -> Result<String> {
     Ok(format!("{scheme}://{host}{port}{}", path_prefix(url.path())))
 }
 
-/// Returns the key without quotes, white space, and the `Authorization: Bearer` of a header line.
+/// Extracts the key from pasted text. Removes quotes, white space, and a leading `Authorization: Bearer`.
 pub(crate) fn key(text: &str) -> Result<String> {
     let is_label = |word: &&str| ["authorization:", "bearer"].iter().any(|label| word.eq_ignore_ascii_case(label));
     let words: String = unquoted(text).split_whitespace().skip_while(is_label).collect();

@@ -1,5 +1,5 @@
-//! Stores in `mesh.json` the gateway addresses that the user has used, and the agents that the user may run as a guest.
-//! The file never holds a secret.
+//! Stores in `mesh.json` the gateway addresses that the user has used, and the agents that the user was invited to run
+//! (as a guest). The file never holds a secret.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::slot::Slot;
 
-/// The gateways at which this user logged in or accepted an invite. In both lists the newest entry is the last.
+/// The gateways at which this user logged in (`accounts`) or accepted an invite (`guests`). Both lists are ordered from
+/// oldest to newest.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Remembered {
-    /// Addresses at which the user has an account.
+    /// Addresses of the gateways at which the user has an account.
     accounts: Vec<String>,
     guests: Vec<Guest>,
 }
@@ -31,14 +32,15 @@ impl Remembered {
         folder().map_or_else(|| Ok(Remembered::default()), |folder| Remembered::read_from_folder(&folder))
     }
 
-    /// Changes the file atomically.
+    /// Applies `change` to the user's saved settings, and replaces their file atomically.
     pub fn update(change: impl FnOnce(&mut Remembered)) -> Result<()> {
         let folder = folder().context("there is no folder for the configuration; set HOME or XDG_CONFIG_HOME")?;
         Remembered::update_file_in_folder(&folder, change)
     }
 
-    /// Returns the address to connect to. If the user has joined `slot` as a guest, this is the address saved for that
-    /// slot. Otherwise it is the address of the last login or, without a login, of the last invite.
+    /// Returns the gateway address to connect to. `slot` names an agent in a meshwork. If the user has accepted an
+    /// invite to run that agent, returns the address saved for that invite. Otherwise returns the address of the last
+    /// login or, without a login, of the last invite.
     pub fn address(&self, slot: Option<&Slot>) -> Option<&str> {
         let of_slot = slot.and_then(|slot| self.guests.iter().rfind(|guest| guest.slot == slot.to_string()));
         let of_last_invite = self.guests.last().map(|guest| &guest.address);
@@ -61,8 +63,8 @@ impl Remembered {
         }
     }
 
-    /// Forgets a login at `address`: the guest login for the agent that `slot` names, or the account login if `slot` is
-    /// `None`.
+    /// Forgets a login at the gateway `address`. If `slot` names an agent, forgets the guest login for that agent. If
+    /// `slot` is `None`, forgets the account login.
     pub fn remove(&mut self, address: &str, slot: Option<&Slot>) {
         match slot {
             Some(slot) => self.guests.retain(|guest| guest.address != address || guest.slot != slot.to_string()),

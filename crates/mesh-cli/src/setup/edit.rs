@@ -28,7 +28,7 @@ pub(crate) enum Format {
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Edit {
-    /// The keys that lead from the top of the file to the value.
+    /// The keys that lead from the top level of the configuration file to the edited value.
     path: Vec<String>,
     action: Action,
 }
@@ -37,7 +37,7 @@ pub(crate) struct Edit {
 #[serde(rename_all = "snake_case")]
 enum Action {
     Set(Value),
-    /// Adds an element to a list that lacks it.
+    /// Adds the value to a list, unless the list already contains it.
     Append(Value),
     Delete,
 }
@@ -77,8 +77,8 @@ impl Edit {
         }
     }
 
-    /// Returns true if the document contains the result of this edit. An MCP server entry still counts if the user has
-    /// adjusted it, but not if the user has replaced it with another server.
+    /// Returns true if the parsed configuration file (`document`) contains the result of this edit. An MCP server entry
+    /// still counts if the user has adjusted it, but not if the user has replaced it with another server.
     fn result_is_recognized_in_document(&self, document: &Value) -> bool {
         match (&self.action, self.target(document)) {
             (Action::Set(Value::Object(written)), Some(found)) => {
@@ -123,8 +123,8 @@ impl Format {
         Ok(copy_bom_and_line_endings(text, &after))
     }
 
-    /// Reverts `edit` in `text`, which the user has changed since the edit was made. Restores the value that `original`
-    /// had at the edited place.
+    /// Reverts `edit` in the file content `text`, which the user may have changed since the edit. `original` is the
+    /// file content before the edit, and provides the value to restore.
     pub(super) fn undo(self, text: &str, edit: &Edit, original: &str) -> Result<String> {
         if !edit.result_is_recognized_in_document(&self.read(text)?) || edit.is_applied(&self.read(original)?) {
             return Ok(text.to_owned());

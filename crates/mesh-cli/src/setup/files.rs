@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 /// The longest chain of symbolic links that is followed, as on Linux.
 const MAX_LINKS: usize = 40;
 
-/// Reads a text file, or returns `None` if there is none. An error does not name the path.
+/// Reads a text file, or returns `None` if it does not exist. Error messages do not include the path.
 pub(crate) fn read(path: &Path) -> Result<Option<String>> {
     match fs::metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
@@ -41,7 +41,8 @@ pub(crate) fn resolve(path: &Path) -> Result<PathBuf> {
 
 fn follow(path: &Path, links_left: usize) -> Option<PathBuf> {
     if let Ok(real) = fs::canonicalize(path) {
-        // Windows answers with the form `\\?\C:\…`, which many programs refuse as their current folder.
+        // On Windows, `canonicalize` returns paths of the form `\\?\C:\…`. Remove the prefix, because many programs
+        // refuse such a path as their current folder.
         let plain = real.to_str().and_then(|text| text.strip_prefix(r"\\?\")).filter(|text| !text.starts_with("UNC"));
         return Some(plain.map_or_else(|| real.clone(), PathBuf::from));
     }

@@ -1,7 +1,7 @@
-//! The record of all that `setup` has changed on this machine. It holds no secrets.
+//! A journal of everything that `setup` has changed on this machine. The journal holds no secrets.
 //!
-//! The journal lists edits by file and not by workspace, because several agents can share one file of an editor.
-//! It is deleted when the last workspace is removed.
+//! The journal groups edits by file and not by workspace, because the setups of several agents can edit the same
+//! configuration file. The journal is deleted when the last workspace is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -48,7 +48,7 @@ pub(super) struct FileRecord {
     pub edits: Vec<(Owner, Edit)>,
 }
 
-/// Identifies a group of edits that are applied together and undone together.
+/// Identifies a group of edits to configuration files, which are applied together and undone together.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub(super) struct Owner {
     pub workspace: PathBuf,
@@ -61,7 +61,8 @@ pub(super) enum Part {
     WorkspaceFile,
     Instructions,
     Editor(String),
-    /// The deletion of an MCP server entry that the older `meshcode` package left in an editor's configuration.
+    /// An edit that deletes an MCP server entry from an editor's configuration. The entry was left there by `meshcode`,
+    /// an earlier package for teams of agents.
     OldEntry {
         editor: String,
         name: String,
@@ -100,8 +101,8 @@ impl FileRecord {
         self.edits.iter().map(|(_, edit)| edit.clone()).collect()
     }
 
-    /// Replaces the edits of `owner` with `edits`, at the same position in the list. The entries of the edited file
-    /// thus keep their order.
+    /// Replaces the edits of `owner` with `edits`, at the same position in the list of edits. Keeping that position
+    /// keeps the entries of the edited configuration file in their order.
     pub fn replace(&mut self, owner: &Owner, edits: &[Edit]) {
         let index = self.edits.iter().position(|(other, _)| other == owner).unwrap_or(self.edits.len());
         self.edits.retain(|(other, _)| other != owner);

@@ -79,7 +79,8 @@ pub(super) fn remove_element(text: &str, path: &[String], element: &Value, origi
     Ok(root.to_string())
 }
 
-/// Removes the objects and lists along `path` that `original` lacks and that hold neither a value nor a comment.
+/// Removes the empty objects and lists along `path`, unless they already existed in `original`. An object or list that
+/// holds a comment does not count as empty.
 fn remove_empty_containers(root: &CstRootNode, path: &[String], original: &CstRootNode) {
     for length in (1..=path.len()).rev() {
         let Some(property) = find(root, &path[..length]) else { continue };

@@ -1,4 +1,5 @@
-//! Plans the parts of a workspace: the editor's entry, the workspace file and the instructions for the agent.
+//! Plans the file changes that set up an agent's workspace folder. They write the MCP server's entry in the editor's
+//! configuration, the file that marks the folder as a workspace, and the instructions for the agent.
 
 use std::path::Path;
 
@@ -54,7 +55,8 @@ pub(crate) fn install(machine: &Machine, program: &Program, request: &Request) -
     Ok(plan)
 }
 
-/// Plans what [`install`] does, and the deletion of the entry `name` from the editor's file.
+/// Returns the plan of [`install`], with one more step: deleting the MCP server entry `name` from the editor's
+/// configuration file.
 pub(crate) fn install_and_delete_old_entry(
     machine: &Machine,
     program: &Program,
@@ -82,8 +84,9 @@ pub(crate) fn mark_editor_as_last_used(machine: &Machine, folder: &Path, editor:
     Ok(plan)
 }
 
-/// Plans to undo the changes that `setup` made for one editor, or for all. Removing a workspace's last editor also
-/// undoes the changes that its editors share: the workspace file and the instructions.
+/// Plans to undo the changes that `setup` made for `editor`, or for all editors if `editor` is `None`. If no editor is
+/// left in the workspace, the plan also undoes the changes that all editors shared: the workspace file and the
+/// instructions for agents.
 pub(super) fn uninstall(machine: &Machine, folder: &Path, editor: Option<&Editor>) -> Result<Plan> {
     let mut plan = Plan::new(machine)?;
     let Some(mut record) = take_workspace_record(&mut plan, folder) else { return Ok(plan) };
@@ -114,8 +117,8 @@ fn take_workspace_record(plan: &mut Plan, folder: &Path) -> Option<WorkspaceReco
     Some(plan.journal.workspaces.remove(index))
 }
 
-/// Records a workspace as the last one used, and adds the write of its workspace file to the plan. Does nothing if the
-/// workspace has no editor left.
+/// Records a workspace as the last one used, and adds the write of its `.conclave-mesh.json` to the plan. Does nothing
+/// if no editor is set up in the workspace.
 fn put_record(plan: &mut Plan, record: WorkspaceRecord) -> Result<()> {
     let Some(last) = record.editors.last() else { return Ok(()) };
     let fields =

@@ -1,9 +1,10 @@
-//! Computes the new content of files in memory, shows it as a diff, and writes all of it or nothing.
+//! Computes the new content of the files in memory, and shows it as a diff. Then writes either all of the files or
+//! none.
 //!
-//! Before `setup` first edits a file, it makes a backup copy, and it records each edit. A file is *untouched* if the
-//! recorded edits, applied to the backup, give exactly the file's content. An untouched file is rebuilt from the
-//! backup, so `--remove` restores it byte for byte. If the user has changed the file, the edits are applied or undone
-//! in its current content instead.
+//! Before `setup` first edits a file, it makes a backup copy. `setup` also records each edit. A file is *untouched* if
+//! the recorded edits, applied to the backup, give exactly the file's content. An untouched file is rebuilt from the
+//! backup, so `--remove` restores it byte for byte. If the user has changed the file, `setup` instead applies or undoes
+//! its edits in the file's current content.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -20,7 +21,7 @@ use crate::workspace::{self, Machine};
 /// hold secrets.
 const CONTEXT_LINES: usize = 1;
 
-/// The edits that one configuration file should contain once the plan is carried out.
+/// The edits that `setup` wants to have in effect in one configuration file.
 pub(crate) struct FileEdits {
     pub path: PathBuf,
     pub format: Format,
@@ -41,8 +42,8 @@ struct Change {
     step: Step,
 }
 
-/// The order in which a plan's changes are written. The backup copy of a file is created before the file changes, and
-/// is deleted only after the edits to the file are undone.
+/// The order in which a plan's changes are written. A file's backup copy is created before the file is edited. When the
+/// edits are undone, the file is written first and the backup copy is deleted last.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Step {
     CreateCopy,
@@ -65,8 +66,8 @@ impl Plan {
         Ok(Plan { journal: Journal::load(machine)?, journal_path, changes: BTreeMap::new() })
     }
 
-    /// Plans the changes that make `wanted` the only file edits recorded for `owner`. Any other edits that were made
-    /// for `owner` earlier are undone.
+    /// Adds changes to the plan that replace the file edits of `owner` by `wanted`. An owner identifies a group of
+    /// edits that are applied and undone together. Its earlier edits are undone unless they are in `wanted`.
     pub(super) fn replace(&mut self, owner: &Owner, wanted: Vec<FileEdits>) -> Result<()> {
         let mut by_path = BTreeMap::new();
         for (path, record) in &self.journal.files {
@@ -102,7 +103,8 @@ impl Plan {
         self.changes_of(Step::CreateCopy).map(|(path, _)| path)
     }
 
-    /// Returns true if the plan only creates files in `folder` or updates its workspace file.
+    /// Returns true if each file change of the plan either creates a file in `folder`, or updates the
+    /// `.conclave-mesh.json` there.
     pub(super) fn only_adds_to(&self, folder: &Path) -> bool {
         self.changes_of(Step::File).all(|(path, change)| {
             path.starts_with(folder) && (change.before.is_none() || path.ends_with(workspace::FILE_NAME))
@@ -236,8 +238,8 @@ fn apply_all(format: Format, text: Option<String>, edits: &[Edit]) -> Result<Opt
     edits.iter().try_fold(text, |text, edit| format.apply(&text.unwrap_or_default(), edit).map(Some))
 }
 
-/// Updates the text of a file that the user has changed. Undoes those of `old_edits` that `record` no longer lists, and
-/// then applies `wanted`.
+/// Edits the current text of a file that the user has changed since the last setup. First undoes each edit in
+/// `old_edits` that `record` no longer lists. Then applies the edits in `wanted`.
 fn edit_in_place(
     record: &FileRecord,
     current: Option<String>,

@@ -20,9 +20,10 @@ use crate::workspace::Machine;
 
 pub(crate) struct Home {
     pub machine: Machine,
-    /// A program whose path has a space and a quote.
+    /// The program that `setup` writes into the editor's configuration. Its path contains a space and a quote, to test
+    /// quoting.
     pub program: Program,
-    /// An empty folder that existed before `setup`.
+    /// An empty folder that already exists when the test runs `setup`.
     pub project: PathBuf,
     _folder: TempDir,
 }
@@ -48,7 +49,8 @@ impl Home {
         path
     }
 
-    /// Returns the request to set up an editor as `shop/backend` in the project folder.
+    /// Returns a request that sets up `editor`, in the project folder, to act as `shop/backend` (the agent `backend` of
+    /// the team `shop`).
     pub(crate) fn request(&self, editor: &str) -> Request {
         Request {
             slot: Slot::new("shop", "backend").unwrap(),

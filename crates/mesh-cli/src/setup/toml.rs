@@ -70,12 +70,12 @@ fn put(text: &str, table: &str, name: &str, mut entry: Item) -> Result<String> {
     Ok(document.to_string())
 }
 
-/// Writes an entry with a header of its own after the last line, which leaves all other lines as they are.
+/// Appends `entry` to the TOML text as a table with its own `[table.name]` header. Leaves all existing lines unchanged.
 fn append(text: &str, table: &str, name: &str, entry: Item) -> String {
     let mut entry = entry.into_table().map_or_else(|other| other, Item::Table);
     if let Some(entry) = entry.as_table_mut() {
-        // Drop the comments above the entry. Removing an entry leaves its comments in the file, so restoring the entry
-        // with them would duplicate them.
+        // Drop the comments above the entry. When the entry was removed earlier, its comments stayed in the file.
+        // Writing them back with the entry would duplicate them.
         entry.decor_mut().clear();
         entry.set_dotted(false);
     }

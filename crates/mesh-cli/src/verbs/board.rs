@@ -1,4 +1,5 @@
-//! `board`: shows the agents, links and unfinished tasks of a meshwork.
+//! Implements the `board` command. It shows the agents and unfinished tasks of a meshwork (a team of agents), and its
+//! links to other meshworks.
 
 use std::io::{IsTerminal, Write};
 

@@ -11,7 +11,7 @@ use crate::slot::{parse_agent, parse_mesh};
 
 #[derive(Args)]
 pub(crate) struct InviteArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     #[arg(value_parser = parse_mesh)]
     mesh: String,
     /// Name of the agent that the guest will run

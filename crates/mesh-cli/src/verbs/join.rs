@@ -1,7 +1,7 @@
-//! `join`: exchanges an invite for a guest's key.
+//! The command `join`: redeems an invite, and stores the key that the guest receives for it.
 //!
-//! An invite works only once. The command therefore checks that it can write the keychain and the configuration before
-//! it sends the invite. On a machine that cannot store the key, the invite stays unused.
+//! An invite works only once. So before the command sends the invite to the gateway, it checks that it can write to the
+//! keychain and the configuration. If the machine cannot store the key, the invite stays unused.
 
 use anyhow::{Context, Result, anyhow};
 use clap::Args;
@@ -27,7 +27,7 @@ pub(crate) struct JoinArgs {
     print_key: bool,
 }
 
-/// An invite and all that is needed to accept it.
+/// An invite, with the API client, gateway address and display name that are needed to accept it.
 struct Join {
     api: Api,
     address: String,
@@ -81,9 +81,9 @@ impl Join {
         Ok(())
     }
 
-    /// Returns the request id for redeeming the invite, after writing it to the keychain. The write also proves that
-    /// the keychain is writable. Reuses the id of an interrupted `join` with the same invite, because the gateway
-    /// answers a repeated id with the same key.
+    /// Returns the request id for redeeming the invite, after writing the id to the keychain. The write also proves
+    /// that the keychain is writable. If an earlier `join` with the same invite was interrupted, reuses its id. The
+    /// gateway then returns the key that it issued for that earlier request.
     fn store_or_reuse_request_id(&self, unfinished: &Entry) -> Result<String> {
         let prefix = format!("{} ", self.invite);
         let earlier = unfinished.read()?.and_then(|stored| stored.strip_prefix(&prefix).map(str::to_owned));
@@ -92,7 +92,8 @@ impl Join {
         Ok(request_id)
     }
 
-    /// Redeems the invite. Returns the meshwork and agent that the guest may act as, and the guest's key.
+    /// Redeems the invite. Returns the names of the team (meshwork) and of the agent that the guest may act as, and the
+    /// guest's key.
     async fn accept(&self, request_id: &str) -> Result<(Slot, String)> {
         let body = json!({"invite": self.invite, "display_name": self.display_name, "request_id": request_id});
         let answer = self.api.post("/join", body).await.with_context(|| format!("cannot join at {}", self.address))?;

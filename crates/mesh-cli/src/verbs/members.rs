@@ -9,7 +9,7 @@ use crate::slot::parse_mesh;
 
 #[derive(Args)]
 pub(crate) struct RevokeArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     #[arg(value_parser = parse_mesh)]
     mesh: String,
     /// Id of the member, as `members` shows it

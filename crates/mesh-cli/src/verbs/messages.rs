@@ -1,5 +1,5 @@
-//! Implements `send` and `read`, with which a person writes and reads an agent's messages. Neither command takes the
-//! agent over from an editor, or confirms that a message was received.
+//! Implements `send` and `read`, with which a person writes and reads an agent's messages. An editor that is running as
+//! the agent keeps doing so. Neither command marks a message as received.
 
 use anyhow::{Context, Result, ensure};
 use clap::{Args, value_parser};
@@ -15,10 +15,11 @@ const PAGE: u8 = 100;
 
 #[derive(Args)]
 pub(crate) struct SendArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     #[arg(value_parser = parse_mesh)]
     mesh: String,
-    /// Sender and recipient; the recipient is an agent, MESH/AGENT in a linked meshwork, or * for all agents
+    /// Sender and recipient; the recipient is an agent, MESH/AGENT for an agent of another meshwork that is linked to
+    /// this one, or * for all agents
     #[arg(value_name = "FROM:TO", value_parser = parse_sender_and_recipient)]
     route: Route,
     /// Text of the message; put -- before a text that starts with a hyphen
@@ -30,7 +31,7 @@ pub(crate) struct SendArgs {
 
 #[derive(Args)]
 pub(crate) struct ReadArgs {
-    /// Name of the meshwork
+    /// Name of the meshwork (team of agents)
     #[arg(value_parser = parse_mesh)]
     mesh: String,
     /// Name of the agent

@@ -32,7 +32,8 @@ pub(super) fn json(value: &Value) -> Result<()> {
     line(&serde_json::to_string_pretty(value)?)
 }
 
-/// Prints records as a JSON list, or some of their fields as a table. `if_empty` replaces a table without rows.
+/// Prints `records` as a JSON list, or as a table of the fields in `columns`. If the table would have no rows, prints
+/// `if_empty` instead.
 pub(super) fn records(output: Output, columns: &[&str], records: &[Value], if_empty: &str) -> Result<()> {
     match output {
         Output::Json => json(&records.into()),
@@ -41,7 +42,8 @@ pub(super) fn records(output: Output, columns: &[&str], records: &[Value], if_em
     }
 }
 
-/// Renders some fields of each record in aligned columns, without a line feed at the end.
+/// Renders one line per record, with the fields named in `columns` aligned under a heading line. The text has no final
+/// line feed.
 pub(super) fn table(columns: &[&str], records: &[Value]) -> String {
     let head = columns.iter().map(|column| column.to_uppercase().replace('_', " ")).collect();
     let row = |record: &Value| columns.iter().map(|&column| shortened(cell(&record[column]))).collect();

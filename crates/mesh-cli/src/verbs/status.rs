@@ -1,4 +1,5 @@
-//! `status`: shows the account, the address, the versions and the live agents.
+//! Implements `status`, which shows the account, the gateway's address, the software versions, and the agents that an
+//! editor is currently running.
 
 use anyhow::Result;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -8,7 +9,7 @@ use super::{Output, OutputArgs, elements, print};
 use crate::api::Api;
 use crate::login;
 
-/// Number of meshworks whose boards are read at once.
+/// Maximum number of teams (meshworks) whose status is fetched concurrently.
 const CONCURRENT_BOARDS: usize = 8;
 
 pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
@@ -27,7 +28,7 @@ pub(crate) async fn run(args: OutputArgs, address: Option<&str>) -> Result<()> {
     }
 }
 
-/// Returns the live agents of all meshworks that the key can see.
+/// Returns the agents that are currently running, in all teams (meshworks) that the user's key can see.
 async fn live_agents(api: &Api, me: &Value) -> Result<Vec<Value>> {
     let meshworks = match me.get("meshwork") {
         Some(of_guest) => json!([{"name": of_guest}]),

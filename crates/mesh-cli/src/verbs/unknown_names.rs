@@ -1,4 +1,5 @@
-//! Answers a mistyped name of a meshwork or an agent with the names that exist.
+//! Adds the existing names to the error that a user gets for a mistyped name of an agent or a meshwork (a team of
+//! agents).
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
@@ -6,7 +7,8 @@ use serde_json::Value;
 use super::{elements, projects};
 use crate::api::{Api, Refusal};
 
-/// Least similarity, from 0 to 1, at which a name is suggested. clap uses the same value for verbs.
+/// Minimum similarity, from 0 to 1, between an unknown name and an existing name that is suggested instead. clap uses
+/// the same value to suggest subcommands.
 const MIN_SIMILARITY: f64 = 0.7;
 const MAX_LISTED_NAMES: usize = 20;
 

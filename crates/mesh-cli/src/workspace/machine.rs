@@ -20,14 +20,14 @@ pub(crate) struct Machine {
     pub cline_settings: PathBuf,
     /// The value of `PATH`.
     pub search_path: Option<OsString>,
-    /// Name and value of the environment variable that chooses the editor, such as `CONCLAVE_EDITOR`.
+    /// Name and value of the environment variable with which the user chose an editor, such as `CONCLAVE_EDITOR`.
     pub editor_variable: Option<(&'static str, String)>,
     /// The file that `CONCLAVE_TLS_CA` names.
     pub tls_ca: Option<PathBuf>,
 }
 
 impl Machine {
-    /// Returns the machine of a user who has this home folder and no environment variables.
+    /// Describes a machine on which the user has this home folder and has set no environment variables.
     pub(crate) fn with_home(home: &Path) -> Machine {
         let application_settings = home.join(match env::consts::OS {
             "macos" => "Library/Application Support",

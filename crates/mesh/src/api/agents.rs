@@ -1,5 +1,5 @@
-//! Lets a person inspect an agent and act in its name. The agent's editor stays connected as that agent, and the
-//! agent's messages stay unconfirmed.
+//! Lets a person inspect an agent and act in its name, without disturbing the agent. The agent's editor stays connected
+//! as that agent. Messages that the person reads are not marked as received by the agent.
 
 use std::sync::Arc;
 
@@ -64,8 +64,8 @@ pub(super) async fn free(caller: Arc<Caller>, meshwork: &str, agent: &str) -> Re
         let lease = board.live.get(agent);
         if let Some(lease) = lease {
             end_lease(agent, lease, transaction);
-            // Record the old editor window as dismissed. Otherwise that window would take the agent's lease again
-            // before the new editor has started.
+            // Record the old editor window as dismissed, which bars it from acting as the agent for a while. Otherwise
+            // that window would take the agent's lease again before the user has started another editor.
             transaction.put_with_ttl(&key::dismissed(agent), &lease.value.window, actor.caller.shared.window_ttl());
         }
         Ok(fields(json!({"agent": agent, "taken_from": lease.map(describe_window)})))

@@ -1,7 +1,7 @@
-//! Streams a meshwork's log and changes as server-sent events, for consoles.
+//! Streams the log and the changes of a meshwork (a team of agents) to consoles, as server-sent events.
 //!
-//! The last event of each batch has a revision as its `id`. A client that reconnects passes that revision as `after` or
-//! as `Last-Event-ID`.
+//! The last event of each batch has a room revision as its `id`. To resume after that revision, a reconnecting client
+//! passes it in the query parameter `after` or in the header `Last-Event-ID`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,9 +30,9 @@ use crate::web::{self, Body};
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle time after which the gateway sends a comment line on the event stream, so that proxies do not close the stream.
 const COMMENT_INTERVAL: Duration = Duration::from_secs(15);
-/// Kinds of records that guests see.
+/// Kinds of a team's records whose changes are sent to guests (clients that joined by an invite).
 const FOR_GUESTS: [&str; 7] = ["agents", "live", "activity", "waits", "reports", "tasks", "pad"];
-/// Kinds of records that a meshwork's owner sees in addition to `FOR_GUESTS`.
+/// Kinds of records that the owner of a team of agents (a meshwork) sees in addition to the kinds in `FOR_GUESTS`.
 const FOR_OWNERS: [&str; 6] = ["claims", "memory", "prompts", "members", "invites", "links"];
 
 struct Feed {
@@ -71,7 +71,8 @@ pub(super) async fn open(caller: Arc<Caller>, name: &str, request: &Parts) -> Re
 }
 
 impl Feed {
-    /// Returns the next text to send, or `None` to end the stream.
+    /// Returns the next chunk of the server-sent event stream: events, or a keep-alive comment. Returns `None` to end
+    /// the stream.
     async fn next(&mut self) -> Option<String> {
         loop {
             tokio::select! {
@@ -95,8 +96,8 @@ impl Feed {
     }
 }
 
-/// Formats an update as server-sent events, and omits those that the client may not see. `guest` is the name of the
-/// client's agent if the client has joined by an invite.
+/// Formats a stream response as server-sent events, and omits the events that the client may not see. If the client is
+/// a guest, who joined by an invite, `guest` is the name of its agent.
 fn format(update: Update, guest: Option<&str>) -> Option<String> {
     let events: Vec<(&str, Value)> = match update.kind {
         UpdateKind::Live(_) => vec![("live", json!({"revision": update.revision}))],
@@ -147,8 +148,8 @@ fn convert(event: &Event, guest: Option<&str>) -> Vec<(&'static str, Value)> {
     }
 }
 
-/// True if a guest that runs `agent` may see the event. Guests see the team's reports and messages. A message to or
-/// from a linked meshwork is visible only if `agent` is its recipient.
+/// True if a guest that runs `agent` may see the event. Guests see the reports and messages of their team (meshwork). A
+/// message between this team and another team is visible only if `agent` is its recipient.
 fn is_for_guest(kind: &str, body: &Value, agent: &str) -> bool {
     let ends = [&body["from"], &body["to"][0]].map(|end| end.as_str().unwrap_or_default());
     kind == "mesh.report" || (kind == "mesh.message" && (ends[1] == agent || !ends.iter().any(|end| end.contains('/'))))

@@ -1,7 +1,8 @@
 //! Creates, lists, revokes and redeems invites.
 //!
-//! An invite, and the key for which it is redeemed, are stored as one room key that grants no permissions. The room key
-//! only proves who the guest is. The guest's `Member` record decides what the guest may do.
+//! A guest redeems an invite for a key. Invite and key are stored together as one room key (a credential for a single
+//! room) that grants no permissions. The room key only proves who the guest is. The guest's `Member` record decides
+//! what the guest may do.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -126,8 +127,8 @@ pub(super) async fn revoke(caller: &Caller, id: &str) -> Result<Answer> {
     Ok(fields(json!({"id": id, "state": "revoked"})))
 }
 
-/// Redeems the invite for its room key, and then adds the guest as a member of the meshwork. If the gateway dies in
-/// between, a repeated request completes the work.
+/// Exchanges the invite for a room key, and then adds the guest as a member of the meshwork. If the gateway dies
+/// between the two steps, a repeated request completes the work.
 pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str) -> Result<Answer> {
     let text = body.required_text("invite", MAX_INVITE_BYTES)?;
     let display_name = body.text("display_name", MAX_DISPLAY_NAME_BYTES)?.unwrap_or_else(|| "guest".into());
@@ -143,8 +144,8 @@ pub(super) async fn join(shared: &Arc<Shared>, mut body: Fields, base_url: &str)
         let (agent, mut transaction) = (invite.agent.clone(), Transaction::default());
         match invite.state {
             InviteState::Revoked => return Err(gone()),
-            // This is a retry of the request that used the invite. For any other request, redeeming the used invite has
-            // failed above.
+            // Only a retry of the request that used the invite gets here. Any other request with a used invite has
+            // already failed above.
             InviteState::Used => {}
             InviteState::Open => {
                 let member = Member { display_name: display_name.clone(), agent: agent.clone() };

@@ -1,4 +1,4 @@
-//! Lists and revokes a meshwork's guests.
+//! Lists the guests of a team (meshwork), and revokes their access.
 
 use conclave_proto::v1::RevokeRoomKeyRequest;
 use serde_json::json;
@@ -27,8 +27,8 @@ pub(super) async fn list(caller: &Caller, meshwork: &str) -> Result<Answer> {
     Ok(fields(json!({"members": members})))
 }
 
-/// Removes a member (an invited guest) in one commit, together with the lease of the member's editor window and its
-/// claims on tasks. The agent that the member ran stays, with its notes and messages.
+/// Removes a member (an invited guest). The same commit ends the lease that lets the member's editor window act as an
+/// agent, and releases that agent's claims on tasks. The agent itself stays, with its notes and messages.
 pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<Answer> {
     caller.require_account()?;
     let meshwork = caller.open(meshwork).await?;
@@ -42,7 +42,8 @@ pub(super) async fn revoke(caller: &Caller, meshwork: &str, id: &str) -> Result<
         let agent = &member.value.agent;
         transaction.delete(&key::member(&id));
         match board.live.get(agent) {
-            // Another person's editor now acts as this agent, so keep the agent's lease and its claims on tasks.
+            // The removed member is not the one whose editor now acts as this agent. Keep the agent's lease and its
+            // claims on tasks.
             Some(lease) if lease.value.member.as_ref() != Some(&id) => {
                 transaction.require(&key::live(agent), lease.revision);
                 return Ok(());

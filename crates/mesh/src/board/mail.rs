@@ -17,23 +17,24 @@ const DELETIONS_PER_MESSAGE: usize = 8;
 /// Bytes that the fields `id`, `time` and `again` add to a stored message when a tool returns the message.
 const ADDED_BYTES: usize = 80;
 
-/// A stored message's id, name and envelope (sender and recipient), without its text.
+/// A stored message without its text: its id, the random `name` in its storage keys, and its envelope (sender and
+/// recipient).
 #[derive(Debug, Clone)]
 pub(crate) struct Letter {
     pub id: u64,
-    /// Random id at the end of two keys: the key of the envelope and the key of the message.
+    /// Random id of the message. It is the last part of the storage keys of both the envelope and the message itself.
     pub name: String,
     pub envelope: Envelope,
 }
 
-/// The messages that fit into one answer.
+/// The inbox messages that fit into one tool response.
 #[derive(Debug, Default)]
 pub(crate) struct Page {
     pub letters: Vec<Letter>,
     /// True if further messages did not fit into this page.
     pub more: bool,
-    /// True if older unconfirmed messages were left out. The agent must then not confirm up to the page's last id,
-    /// because that would also confirm the omitted messages.
+    /// True if this page skips older messages that the agent has not confirmed as received. Confirming an id also
+    /// confirms all earlier messages, so the agent must then not confirm the page's last id.
     pub skips: bool,
 }
 
@@ -59,14 +60,15 @@ impl Page {
 }
 
 impl Inbox {
-    /// Records that the agent has confirmed all messages with ids up to and including `after`. Messages that were never
-    /// delivered to the agent stay unconfirmed.
+    /// Records that the agent has confirmed receiving all messages with ids up to and including `after`. If `after` is
+    /// beyond the last message that was delivered to the agent, confirms only up to that message.
     pub fn confirm(&mut self, after: u64) {
         self.confirmed = self.confirmed.max(after.min(self.given));
     }
 
-    /// True if this page of messages should end a `wait` call. Messages that the editor window has already received
-    /// twice do not end the call. Otherwise a model that never confirms its messages would call `wait` in a tight loop.
+    /// True if an agent's `wait` call should return with this page of messages. Messages that the agent's editor has
+    /// already received twice do not make the call return. Otherwise an AI model that never confirms its messages would
+    /// call `wait` in a tight loop.
     pub fn should_page_end_wait(&self, page: &Page) -> bool {
         page.last_id().is_some_and(|id| id > self.given_twice)
     }
@@ -80,8 +82,8 @@ impl Inbox {
 }
 
 impl Board {
-    /// Returns the agent's inbox for one running editor (`window`). The counters `given_once` and `given_twice` are
-    /// reset if they belong to another editor.
+    /// Returns the agent's inbox for one running editor (`window`). The fields `given_once` and `given_twice` track
+    /// which messages one editor has received, so they are reset if they describe another editor.
     pub fn inbox(&self, agent: &str, window: &str) -> Inbox {
         match self.inboxes.get(agent).map(|inbox| &inbox.value) {
             Some(inbox) if inbox.window == window => inbox.clone(),
@@ -96,8 +98,8 @@ impl Board {
     }
 
     /// Returns a page of the oldest messages that the agent has not confirmed. If that page is full and the agent's
-    /// editor has already received all of it twice, returns a page of newer messages instead. Otherwise an AI model
-    /// that never confirms messages would never see the newer ones.
+    /// editor has already received all of it twice, returns a page of newer messages instead. Without this exception,
+    /// an AI model that never confirms messages would never see the newer ones.
     pub fn unconfirmed(&self, agent: &str, inbox: &Inbox) -> Page {
         let oldest = Page::of(self.letters_for_agent(agent, inbox.confirmed), WAIT_MESSAGES);
         if !oldest.more || inbox.should_page_end_wait(&oldest) {
@@ -107,12 +109,12 @@ impl Board {
         if newer.letters.is_empty() { oldest } else { Page { skips: true, ..newer } }
     }
 
-    /// Returns the number of messages that the agent has not been given.
+    /// Returns the number of the agent's messages that have not been delivered to it yet.
     pub fn unread(&self, agent: &str) -> usize {
         self.letters_for_agent(agent, self.given(agent)).count()
     }
 
-    /// Returns the kept messages that the agent sent or was sent, oldest first.
+    /// Returns the messages from or to the agent that are still stored, oldest first.
     pub fn history<'a>(&'a self, agent: &'a str) -> impl DoubleEndedIterator<Item = &'a Letter> {
         self.letters.values().filter(move |letter| letter.envelope.from == agent || self.is_for(letter, agent))
     }
@@ -126,7 +128,8 @@ impl Board {
         letters.filter(move |letter| self.is_for(letter, agent))
     }
 
-    /// A broadcast is for the agents that existed when it was sent, except its sender.
+    /// True if the message `letter` is addressed to `agent`. A broadcast is addressed to all agents that existed when
+    /// it was sent, except its sender.
     fn is_for(&self, letter: &Letter, agent: &str) -> bool {
         let Envelope { from, to, .. } = &letter.envelope;
         let existed = || self.agents.get(agent).is_some_and(|agent| agent.create_revision < letter.id);
@@ -137,15 +140,15 @@ impl Board {
         self.inboxes.get(agent).map_or(0, |inbox| inbox.value.confirmed)
     }
 
-    /// Returns the two agents that are furthest behind in confirming broadcasts. Each comes with a message id: the
-    /// agent needs no broadcast up to that id.
+    /// Returns the two agents that are furthest behind in confirming broadcast messages. Each agent comes with a
+    /// message id. The agent has confirmed all broadcasts up to that id, or did not exist yet when they were sent.
     fn slowest_readers(&self) -> Vec<(u64, &str)> {
         let agents = self.agents.iter();
         let mut readers: Vec<_> =
             agents.map(|(name, agent)| (self.confirmed(name).max(agent.create_revision), name.as_str())).collect();
         readers.sort_unstable();
-        // Callers need the slowest recipient of a broadcast. The slowest agent may be the broadcast's sender, so keep
-        // the second slowest too.
+        // Callers need the recipient that is furthest behind in confirming a broadcast. The agent furthest behind may
+        // be the broadcast's own sender, so keep the next agent too.
         readers.truncate(2);
         readers
     }
@@ -157,7 +160,8 @@ impl Board {
         }
     }
 
-    /// Refuses a message to `to` if too many messages await confirmation. No unconfirmed message is ever dropped.
+    /// Refuses a new message to `to` if too many earlier messages have not been confirmed by their recipients. An
+    /// unconfirmed message is never dropped to make space.
     pub fn check_inbox_has_space(&self, to: &str) -> Result<()> {
         let full = |holder: &str, limit: usize, remedy: &str| {
             let message = format!("{holder} has {limit} messages that were not confirmed; {remedy}");
@@ -179,8 +183,8 @@ impl Board {
         Ok(())
     }
 
-    /// Returns old messages that all their recipients have confirmed. They are deleted in the commit that stores the
-    /// next message.
+    /// Returns the old messages that may be deleted, because all their recipients have confirmed receiving them. The
+    /// commit that stores the next message deletes them.
     pub(super) fn forgettable(&self) -> Vec<&Letter> {
         let slowest_readers = self.slowest_readers();
         let old = self.letters.values().take((self.letters.len() + 1).saturating_sub(KEPT_MESSAGES));
@@ -192,8 +196,8 @@ impl Board {
         self.letter_ids.get(name).copied()
     }
 
-    /// Adds the writes that store `message` to `transaction`. If the message comes from a linked meshwork, `origin` is
-    /// its id in that meshwork.
+    /// Adds writes to `transaction` that store `message`. If the message comes from another team of agents (a linked
+    /// meshwork), `origin` is the message's id in that team.
     pub fn store(&self, message: &Message, origin: Option<u64>, transaction: &mut Transaction) {
         let (name, body) = (random_id(), to_json(message));
         let (from, to) = (message.from.clone(), message.to[0].clone());

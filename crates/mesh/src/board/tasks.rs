@@ -5,12 +5,13 @@ use std::cmp::Reverse;
 use super::Board;
 use crate::records::{Assignment, TaskState};
 
-/// Number of claims without a result after which a task has failed.
+/// Maximum number of times that agents may claim a task without delivering a result. After that, the task counts as
+/// failed.
 pub(crate) const MAX_ATTEMPTS: u32 = 3;
 
 impl Board {
-    /// Returns a task's present state. A task counts as claimed only while the claim text stored with the task equals
-    /// the text in its holder's `claims` record.
+    /// Returns a task's present state. Claiming a task copies a random id from the agent's `claims` record into the
+    /// task. The task counts as claimed only while that record still exists and holds the same id.
     pub fn state_of(&self, assignment: &Assignment) -> TaskState {
         let claims = assignment.holder.as_ref().and_then(|holder| self.claims.get(holder));
         match assignment.state {

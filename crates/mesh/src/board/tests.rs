@@ -4,8 +4,8 @@ use super::*;
 use crate::limits::{KEPT_MESSAGES, MAX_INBOX_MESSAGES, MAX_UNCONFIRMED_BROADCASTS};
 use crate::records::TaskState;
 
-/// A board, and a counter that supplies its revisions. The JSON in these tests is the format of stored records, which
-/// later versions must still be able to read.
+/// A board (the in-memory records of a team of agents), and a counter that supplies its revisions. The JSON in these
+/// tests is the format of stored records, which later versions must still be able to read.
 #[derive(Default)]
 struct Scene {
     board: Board,
@@ -27,7 +27,7 @@ impl Scene {
         self.board.apply(key, Some(&Entry { value, revision, create_revision: revision, ..Entry::default() }))
     }
 
-    /// Returns the message's id.
+    /// Stores a message of size `bytes` on the board, and returns the message's id.
     fn send(&mut self, from: &str, to: &str, bytes: usize) -> u64 {
         self.revision += 1;
         let id = self.revision;

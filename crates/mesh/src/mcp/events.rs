@@ -15,17 +15,19 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 use crate::slots::round_up_to_timer_slot;
 use crate::web::{self, Body};
 
-/// Time after a request's arrival for which the server waits to answer with plain JSON. If the call takes longer, the
-/// server begins an event stream. Clients are promised that a response starts within a second.
+/// Time, counted from a request's arrival, within which a call must finish to be answered with plain JSON. If the call
+/// takes longer, the server answers with an event stream. This keeps the promise to clients that a response starts
+/// within a second.
 const JSON_PATIENCE: Duration = Duration::from_millis(750);
 /// Time between two keep-alive messages, which keep proxies and editors from ending a call that has no answer yet.
 const KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(15);
 /// A comment in an event stream, which clients ignore.
 const COMMENT: &str = ": waiting\n\n";
 
-/// A call that has begun. Dropping it drops the call's future, which cancels a wait.
+/// An MCP call that is in progress. Dropping this value drops the call's future, which cancels the call if it is
+/// waiting.
 pub(super) struct RunningCall {
-    /// Future of the JSON-RPC response.
+    /// Future that yields the JSON-RPC response.
     pub response: BoxFuture<'static, Value>,
     pub progress: Option<Progress>,
 }
@@ -33,12 +35,14 @@ pub(super) struct RunningCall {
 /// A client's request for progress notifications.
 pub(super) struct Progress {
     pub token: Value,
-    /// True if the first notification is sent at once, and false if it is sent after the first period.
+    /// True if the first progress notification is sent at once. False if it is sent only after one regular interval
+    /// between notifications.
     pub reports_at_once: bool,
 }
 
 impl RunningCall {
-    /// Responds to a client that accepts server-sent events. `arrival` is the time at which its request came.
+    /// Responds to a client that accepts server-sent events. `arrival` is the time at which the client's request
+    /// arrived.
     pub(super) async fn respond(mut self, arrival: Instant) -> Response<Body> {
         if self.progress.is_none()
             && let Ok(response) = tokio::time::timeout_at(arrival + JSON_PATIENCE, &mut self.response).await
@@ -47,8 +51,9 @@ impl RunningCall {
         }
         let mut ticks =
             tokio::time::interval_at(round_up_to_timer_slot(arrival + KEEP_ALIVE_PERIOD), KEEP_ALIVE_PERIOD);
-        // `round_up_to_timer_slot` aligns this timer with other timers, so that they fire together. Unlike `Delay`, `Skip` keeps
-        // that alignment after a late tick.
+        // `round_up_to_timer_slot` aligns this timer with other timers, so that they fire together.
+        // `MissedTickBehavior::Skip` keeps that alignment after a late tick, whereas `Delay` would shift all later
+        // ticks.
         ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let response = Some(FuturesUnordered::from_iter([self.response]));
         web::event_stream(Events { response, progress: self.progress, arrival, ticks, lowest_progress: None })
@@ -57,13 +62,14 @@ impl RunningCall {
 
 /// Stream of server-sent events for one call: periodic keep-alive or progress events, and finally the call's response.
 struct Events {
-    /// The call's response, until it is sent. The future is wrapped in `FuturesUnordered`, so that it is polled only
-    /// when its own waker fires, and not on every timer tick.
+    /// The future that yields the call's response; `None` once the response is sent. The future is wrapped in
+    /// `FuturesUnordered`, so that it is polled only when its own waker fires, and not on every timer tick.
     response: Option<FuturesUnordered<BoxFuture<'static, Value>>>,
     progress: Option<Progress>,
     arrival: Instant,
     ticks: Interval,
-    /// The lowest value that the next notification may report, since progress must rise. `None` before the first event.
+    /// The lowest value that the next progress notification may report, because MCP requires the values to rise. `None`
+    /// before the first event is sent.
     lowest_progress: Option<u64>,
 }
 

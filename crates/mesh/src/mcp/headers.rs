@@ -1,5 +1,5 @@
-//! Extracts the caller's details from a request's URL and headers: the meshwork and agent, the id of the editor window,
-//! and the client's name.
+//! Extracts the caller's details from a request's URL and headers: the meshwork (team of agents), the agent, the id of
+//! the running editor (window), and the client's name.
 
 use std::time::Duration;
 
@@ -28,10 +28,11 @@ const RANDOM_DIGITS: usize = 32;
 const DEFAULT_HOLD: Duration = Duration::from_secs(50);
 const MAX_HOLD_SECONDS: u64 = 3600;
 
-/// Value of `Mcp-Session-Id`: random digits that name the window, a dot, and the client's name in base64.
+/// Value of the header `Mcp-Session-Id`. It consists of a random id for the editor window, a dot, and the MCP client's
+/// name in base64.
 ///
-/// No gateway stores session ids. An id needs no signature: the gateway identifies a window by its name together with
-/// the authenticated caller, so a guessed id is useless to another caller.
+/// No gateway stores session ids. An id needs no signature, because a guessed id is useless to another caller: the
+/// gateway identifies a window (a running editor) by the window's name and the authenticated caller together.
 pub(super) struct SessionId {
     window: String,
     client: Option<String>,
@@ -61,8 +62,8 @@ impl SessionId {
     }
 }
 
-/// Collects the values needed to open a session from the request's URL, headers and session id. `client_in_body` is the
-/// client name given in the JSON-RPC message.
+/// Reads the values for opening an MCP session. They come from the request's URL, its headers and its session id.
+/// `client_in_body` is the client name given in the JSON-RPC message.
 pub(super) fn opening(
     request: &Parts,
     key: String,

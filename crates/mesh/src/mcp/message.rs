@@ -5,7 +5,8 @@ use serde_json::{Map, Value, json};
 
 use crate::error::Error;
 
-/// Longest request id or progress token, as JSON text. Both stay in memory while a call waits.
+/// Maximum size of a request id or progress token, measured as JSON text. The limit is needed because both stay in
+/// memory while a call waits.
 const MAX_ID_BYTES: usize = 128;
 
 /// One JSON-RPC message from a client.
@@ -82,7 +83,7 @@ pub(super) fn id_for_error_response(message: &Value) -> Value {
     message.get("id").filter(|id| is_id(id)).cloned().unwrap_or_default()
 }
 
-/// A JSON-RPC error, with the HTTP status under which it is sent.
+/// A JSON-RPC error, and the HTTP status of the response that carries it.
 #[derive(Debug)]
 pub(super) struct Fault {
     pub status: StatusCode,

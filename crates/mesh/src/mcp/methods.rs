@@ -60,7 +60,8 @@ pub(super) async fn dispatch(session: &Session, context: Context, message: Messa
             "supportedVersions": VERSIONS,
             "capabilities": capabilities(),
             "instructions": session.instructions(),
-            // Forbid caching: the instructions name the agent's role, which the owner can change at any time.
+            // Forbid caching of this response. Its `instructions` include the agent's role, which the team's owner can
+            // change at any time.
             "ttlMs": 0,
             "cacheScope": "private",
         }),
@@ -93,8 +94,9 @@ fn call_tool(session: &Session, context: Context, id: Value, mut request: Invoca
 
 /// Builds the result of `tools/call`.
 ///
-/// An error is sent as text only. Version 1 of the official TypeScript SDK checks the `structuredContent` of errors
-/// against the tool's output schema too, and would replace the error by a complaint about missing fields.
+/// An error is sent as text only, without `structuredContent`. Version 1 of the official TypeScript SDK checks that
+/// field against the tool's output schema even for an error. The SDK would then replace the error by a complaint about
+/// missing fields.
 fn tool_result(outcome: Result<Map<String, Value>, Error>) -> Value {
     let ok = outcome.is_ok();
     let mut answer = Value::Object(outcome.unwrap_or_else(|error| error.to_json()));

@@ -26,8 +26,8 @@ pub(super) enum Protocol {
     PerRequest,
 }
 
-/// Returns the MCP version for the response to `initialize`. This is the requested version if the server supports it
-/// with the `initialize` handshake, and otherwise the newest such version.
+/// Returns the MCP version for the response to `initialize`. Only supported versions that use the `initialize`
+/// handshake qualify. Returns the requested version if it qualifies, and otherwise the newest one that does.
 pub(super) fn negotiate(requested: Option<&str>) -> &'static str {
     let with_handshake = &VERSIONS[1..];
     with_handshake.iter().copied().find(|version| Some(*version) == requested).unwrap_or(with_handshake[0])
@@ -52,8 +52,8 @@ pub(super) fn check(headers: &HeaderMap, message: &Message) -> Result<Protocol, 
         Message::Request(_, invocation) if message.is_initialize() => (Protocol::Handshake, invocation),
         Message::Request(_, invocation) => (protocol_version_of_request(headers, invocation)?, invocation),
     };
-    // Proxies may route by the headers `Mcp-Method` and `Mcp-Name`. If a client sends one of them, it must therefore
-    // match the body, even where the header is optional.
+    // Proxies may route a request by its headers `Mcp-Method` and `Mcp-Name`. So a header that is present must match
+    // the body, even in the cases in which the header is optional.
     let required = protocol == Protocol::PerRequest && matches!(message, Message::Request(..));
     if single(headers, METHOD_HEADER)?.map_or(required, |sent| sent != invocation.method) {
         return Err(Fault::header_mismatch(METHOD_HEADER));

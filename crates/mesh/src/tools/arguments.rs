@@ -29,7 +29,7 @@ impl Arguments {
         self.text(name).map(|text| check_length(Code::ValueTooLong, name, text, limit).map(|()| text)).transpose()
     }
 
-    /// Returns an integer. A negative one counts as 0.
+    /// Returns the integer argument `name`, or `None` if it is missing or not a number. A negative value counts as 0.
     pub fn number(&self, name: &str) -> Option<u64> {
         self.0.get(name).filter(|value| value.is_number()).map(|value| value.as_u64().unwrap_or(0))
     }

@@ -1,4 +1,5 @@
-//! Implements the tools with which an account creates and changes meshworks, agents and links.
+//! Implements the MCP tools with which an account holder creates and changes meshworks (teams of agents), their agents,
+//! and the links between meshworks.
 
 use conclave_proto::v1::{CreateRoomRequest, ErrorReason, GetRoomRequest};
 use serde_json::json;
@@ -14,7 +15,7 @@ use crate::names::random_id;
 use crate::records::{ANNOTATION, Agent, IDENTITY, Identity, Message, MessageKind, key};
 use crate::transaction::Transaction;
 
-/// The sender of notices that no agent wrote. No agent can have this name.
+/// Sender name of the notices that the service itself sends to agents. No agent can have this name.
 const OWNER: &str = "@owner";
 
 pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arguments: &Arguments) -> Result<Answer> {
@@ -35,8 +36,8 @@ pub(super) async fn call(caller: &Caller, actor: Option<&Actor>, tool: &str, arg
     }
 }
 
-/// Creates the meshwork's room, and then stores the `Identity` record in it. If the gateway dies in between, a repeated
-/// call completes the work.
+/// Creates a meshwork (a team of agents): first its room, then the `Identity` record in that room. If the gateway dies
+/// between the two steps, a repeated call completes the work.
 async fn create_meshwork(caller: &Caller, name: &str) -> Result<Answer> {
     if !caller.covers(name) {
         return Err(Error::new(Code::Forbidden, "this key is limited to another room"));
@@ -71,8 +72,8 @@ pub(crate) fn add_agent_if_missing(
         return Ok(false);
     }
     check_count("agents", board.agents.len(), MAX_AGENTS, "create another meshwork and link the two")?;
-    // Setting the counter requires that it is unchanged, so only one of two concurrent additions commits. Otherwise
-    // both could pass the check above and together exceed the limit.
+    // `set_counter` makes the commit fail if the counter has changed since it was read, so only one of two concurrent
+    // additions commits. Otherwise both could pass the check above and together exceed the limit.
     board.set_counter("agents", board.agents.len() as u64 + 1, transaction);
     transaction.put(&key::agent(name), &Agent { role: role.to_owned() });
     Ok(true)

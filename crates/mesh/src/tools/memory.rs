@@ -10,7 +10,7 @@ use crate::records::key;
 use crate::room::Stored;
 use crate::transaction::Transaction;
 
-/// Adds the write of one of `agent`'s private notes to `transaction`.
+/// Adds a write to `transaction` that stores a private note of `agent`.
 pub(super) async fn remember(
     actor: &Actor,
     agent: &str,
@@ -47,8 +47,8 @@ pub(super) async fn forget(actor: &Actor, arguments: &Arguments, transaction: &m
     Ok(fields(json!({"found": found})))
 }
 
-/// Adds to the transaction the condition that an agent's note still has its present revision. Returns the note's key,
-/// and whether the note exists.
+/// Makes the transaction conditional on an agent's note being unchanged since this function read it. Returns the note's
+/// key, and whether the note exists.
 async fn add_note_revision_condition(
     actor: &Actor,
     agent: &str,
@@ -69,7 +69,8 @@ pub(super) async fn recall(actor: &Actor, arguments: &Arguments) -> Result<Answe
     }
     let entries = room.list(&prefix, false, MAX_NOTES as usize).await?;
     let (mut memories, mut omitted) = (Map::new(), Vec::new());
-    // Count the bytes of all keys first, because the answer lists every key even if its value does not fit.
+    // Count the bytes of all keys first. The answer lists every key, even one whose value is omitted because of the
+    // answer's size limit.
     let mut bytes: usize = entries.iter().map(|entry| entry.key.len()).sum();
     for entry in &entries {
         match Stored::<String>::decode(entry).filter(|_| bytes + entry.value.len() <= MAX_LIST_BYTES) {

@@ -1,4 +1,4 @@
-//! Implements `send` and `read`.
+//! Implements the MCP tools `send` and `read`, with which agents exchange messages.
 
 use std::time::Duration;
 
@@ -17,7 +17,8 @@ use crate::room::format_time;
 use crate::transaction::Transaction;
 
 pub(crate) const DEFAULT_READ_LIMIT: u64 = 20;
-/// Time for which a sender waits until its message has reached a linked meshwork.
+/// Maximum time that a sender waits for its message to be forwarded, if the recipient is in another meshwork (team of
+/// agents) that is linked to the sender's.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Splits a recipient, `AGENT` or `MESHWORK/AGENT`, into meshwork and agent. The meshwork is `None` if it is omitted or
@@ -27,8 +28,8 @@ fn split_recipient<'a>(actor: &Actor, to: &'a str) -> (Option<&'a str>, &'a str)
     (Some(meshwork).filter(|meshwork| *meshwork != actor.meshwork.name()), agent)
 }
 
-/// Adds the writes that send a message to `transaction`, and returns the tool's answer. The answer does not contain the
-/// message's id yet.
+/// Sends a message by adding the necessary writes to `transaction`, and returns the tool's answer. The answer lacks the
+/// message's id, which is known only after the transaction is committed.
 pub(super) async fn send(actor: &Actor, arguments: &Arguments, transaction: &mut Transaction) -> Result<Answer> {
     let (to, text) = (arguments.required("to")?, arguments.required("text")?);
     check_length(Code::MessageTooLong, "text", text, MAX_TEXT_BYTES)?;
@@ -84,8 +85,8 @@ pub(super) async fn read(actor: &Actor, arguments: &Arguments) -> Result<Answer>
     Ok(fields(json!({"messages": load(&actor.meshwork, &page, 0).await?, "before": before})))
 }
 
-/// Reads the messages of a page. Messages with an id up to `given` were delivered to the agent before, and get the
-/// field `again: true`.
+/// Reads the messages that `page` lists. Messages with an id up to `given` were already delivered to the agent, so the
+/// result marks them with `again: true`.
 pub(crate) async fn load(meshwork: &Meshwork, page: &Page, given: u64) -> Result<Vec<Answer>> {
     let keys: Vec<_> = page.letters.iter().map(|letter| key::message(&letter.name)).collect();
     let messages = try_join_all(keys.iter().map(|key| meshwork.room.get::<Message>(key))).await?;

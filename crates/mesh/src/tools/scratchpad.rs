@@ -1,4 +1,5 @@
-//! Implements the entries that a meshwork's agents share: `scratchpad_get` and `scratchpad_set`.
+//! Implements the tools `scratchpad_get` and `scratchpad_set`, which read and write the key-value entries that a team
+//! of agents shares.
 
 use conclave_proto::v1::{Entry, PutEntryRequest};
 use serde_json::json;

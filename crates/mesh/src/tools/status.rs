@@ -18,7 +18,8 @@ use crate::transaction::Transaction;
 
 /// An agent counts as working for this long after its last call.
 const WORKING_FOR: Duration = Duration::from_secs(10 * 60);
-/// Size of an agent's row on the status board without its role and report, if names are short.
+/// Estimated size of one agent's row in the answer of the `status` tool. The estimate assumes short names, and excludes
+/// the agent's role and report.
 const ROW_BYTES: usize = 160;
 
 pub(super) async fn whoami(actor: &Actor) -> Result<Answer> {
@@ -48,7 +49,8 @@ pub(super) fn take_over(actor: &Actor, transaction: &mut Transaction) -> Result<
     })
 }
 
-/// Returns the status board. `you` is the agent that asks.
+/// Returns the answer of the `status` tool: a row for each agent of the team, and the state of each link to another
+/// team. `you` is the name of the calling agent.
 pub(crate) async fn status(meshwork: &Meshwork, you: Option<&str>, is_guest: bool) -> Result<Answer> {
     let (mut agents, links) = meshwork.read(|board| {
         // In a large team, shorten each agent's role and status report, so that the rows of all agents fit into the

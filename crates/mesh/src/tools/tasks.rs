@@ -76,7 +76,8 @@ pub(super) async fn claim(actor: &Actor, arguments: &Arguments, transaction: &mu
                 Some(id.to_owned())
             });
             let Some(id) = most_urgent else { return Ok(Answer::new()) };
-            // If the task is no longer open, the condition above fails, and the next attempt picks another task.
+            // If the task is no longer open, the `transaction.require` above makes the commit fail, and the retry picks
+            // another task.
             (load_for_update(meshwork, &id, transaction).await?.0, TaskState::Open)
         }
     };

@@ -1,7 +1,9 @@
-//! Implements `wait`: confirms earlier messages, and blocks until there are new ones.
+//! Implements the agent tool `wait`. The tool confirms that the agent has received its earlier messages, and blocks
+//! until there are new ones.
 //!
-//! The messages that a `wait` returns stay unconfirmed until a later `wait`. No message is therefore lost if a `wait`
-//! is interrupted or its answer does not arrive. While blocked, a `wait` has no stream and no Tokio task of its own.
+//! The messages that a `wait` returns stay unconfirmed until a later `wait` confirms them. No message is therefore lost
+//! if a `wait` is interrupted or its answer does not arrive. A blocked `wait` needs no stream and no Tokio task of its
+//! own.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -20,8 +22,8 @@ use crate::records::{Wait, key};
 use crate::room::revision_of;
 use crate::transaction::Transaction;
 
-/// Time for which the stored record of a `wait` call remains after the call's deadline, if the gateway dies before it
-/// deletes the record.
+/// Time for which the stored record of a `wait` call outlives the call's deadline. This matters only if the gateway
+/// dies, because the gateway normally deletes the record itself.
 const RECORD_GRACE: Duration = Duration::from_secs(30);
 
 /// The reason why a waiting call was woken.
@@ -30,16 +32,17 @@ enum Woken {
     ToAnswer,
     /// The agent has begun a newer `wait` call, or the client cancelled this call.
     Superseded,
-    /// The gateway is stopping, the editor window's lease on the agent has ended, or the caller's key could not be
-    /// checked. The client should call again.
+    /// The wait was interrupted, and the client should call again. The gateway is stopping, the calling editor has lost
+    /// its lease to act as the agent, or the caller's key could not be checked.
     Interrupted,
 }
 
-/// One call of `wait`. Dropping this value deletes the call's `Wait` record from the room.
+/// A running call of the `wait` tool. The room stores a `Wait` record for the call, and dropping this value deletes
+/// that record.
 struct Waiting {
     actor: Arc<Actor>,
     record: Wait,
-    /// True while `record` may be stored in the room's state.
+    /// True if the room's state may contain `record`, so that dropping this value must delete the record.
     is_recorded: bool,
 }
 
@@ -50,8 +53,8 @@ pub(crate) async fn wait(
     request: String,
 ) -> Result<Answer> {
     let after = after.unwrap_or(0);
-    // Refuse an `after` above the revision of the gateway's copy of the board. Skip the check at revision 0, which the
-    // copy has only while it reloads.
+    // Refuse an `after` that is above the revision of the gateway's copy of the team's records. Skip the check if that
+    // revision is 0, which means that the copy is being reloaded.
     if (1..after).contains(&actor.meshwork.mirror.revision()) {
         return Err(Error::invalid("after", "is higher than any message's id; pass the `after` of the last answer"));
     }
@@ -86,16 +89,16 @@ impl Waiting {
         board.waits.get(&self.actor.agent).is_some_and(|wait| wait.value.id == self.record.id)
     }
 
-    /// Marks the agent's messages up to id `after` as confirmed. Returns an answer if there are messages to deliver or
-    /// `duration` is zero. Otherwise stores a record that the agent is waiting, and returns `None`. Either way, an
-    /// older `wait` call of the agent ends.
+    /// Confirms that the agent has received its messages up to id `after`. Returns an answer if there are messages to
+    /// deliver or `duration` is zero. Otherwise stores a record that the agent is waiting, and returns `None`. Either
+    /// way, any earlier `wait` call of the agent that is still open ends.
     async fn answer_or_register_wait(&self, after: u64, duration: Duration) -> Result<Option<Answer>> {
         let meshwork = &self.actor.meshwork;
         let attempt = || self.plan(after, duration, false);
         let (answer, committed) = meshwork.change(attempt).await?;
         if answer.is_none() {
-            // Wait until the board has the record of this wait. Without that record, `block` would conclude that a
-            // newer wait has replaced this one.
+            // Wait until the gateway's in-memory copy of the team's records includes the record of this `wait` call.
+            // Without that record, `block` would conclude that a newer call has replaced this one.
             meshwork.mirror.catch_up(committed.board_revision, &meshwork.room).await?;
         }
         Ok(answer)
@@ -107,8 +110,9 @@ impl Waiting {
         Ok(answer.unwrap_or_else(|| self.empty_answer(true)))
     }
 
-    /// Builds the commit that a `wait` call makes before it blocks, or after it has blocked (`has_blocked`). Returns no
-    /// answer if the call must block, or if it has blocked and is no longer the agent's newest `wait` call.
+    /// Builds the commit that an agent's `wait` call makes before it blocks, or after it has blocked (`has_blocked`).
+    /// Also returns the call's answer. The answer is `None` if the call must block, or if the agent started a newer
+    /// `wait` call while this one was blocked.
     async fn plan(&self, after: u64, duration: Duration, has_blocked: bool) -> Result<(Transaction, Option<Answer>)> {
         let Actor { meshwork, agent, .. } = &*self.actor;
         let mut transaction = Transaction::default();
@@ -193,15 +197,16 @@ impl Waiting {
 impl Drop for Waiting {
     fn drop(&mut self) {
         self.actor.seat.waits.fetch_sub(1, Ordering::Relaxed);
-        // Do not delete the wait's record while the gateway is stopping. The agent's next wait replaces that record.
+        // Each `wait` call stores a record that shows the agent as waiting. Do not delete that record while the gateway
+        // is stopping: the agent's next `wait` call replaces it.
         if !self.is_recorded || self.actor.caller.shared.closing.is_cancelled() {
             return;
         }
         let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
         let (room, key) = (self.actor.meshwork.room.clone(), key::wait(&self.actor.agent));
         let id = std::mem::take(&mut self.record.id);
-        // Delete the record of this wait, and ignore failures. A leftover record only makes the status board show
-        // "waiting" for too long.
+        // Delete the stored record that says that the agent is waiting, and ignore failures. A leftover record only
+        // makes the agent's status show "waiting" for too long.
         runtime.spawn(async move {
             let wait = room.get::<Wait>(&key).await.ok()?.filter(|wait| wait.value.id == id)?;
             let mut transaction = Transaction::default();

@@ -1,4 +1,4 @@
-//! Tests which system calls a coalescing connection makes.
+//! Tests which system calls a connection makes when it combines small writes.
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 

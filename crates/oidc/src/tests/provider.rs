@@ -1,4 +1,5 @@
-//! A provider on loopback whose answers the tests choose, and keys that sign its tokens.
+//! A fake OpenID Connect provider on the loopback interface, and keys that sign its tokens. The tests choose the
+//! provider's HTTP responses.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -60,7 +61,8 @@ pub fn merged(mut object: Value, changes: Value) -> Value {
     object
 }
 
-/// Advances Tokio's clock by `by`. Pauses the clock only during this call, because the tests use real sockets.
+/// Advances Tokio's clock by `by`. Pauses the clock only during this call, because a paused clock would jump ahead
+/// whenever a test waits for a real socket.
 pub async fn advance_clock(by: Duration) {
     tokio::time::pause();
     tokio::time::advance(by).await;
@@ -70,7 +72,8 @@ pub async fn advance_clock(by: Duration) {
 /// The HTTP response for each path. The server never answers a request for another path.
 type Responses = Arc<Mutex<HashMap<&'static str, String>>>;
 
-/// A provider that publishes `key`, and a verifier for its tokens.
+/// A fake identity provider that publishes the public part of `key`, together with a verifier for the provider's
+/// tokens.
 pub struct TestProvider {
     pub settings: IdentityProvider,
     pub key: SigningKey,
@@ -109,7 +112,7 @@ impl TestProvider {
         self.respond(KEYS, "200 OK", &json!({"keys": keys}));
     }
 
-    /// Sets the response for a path. Further header lines may follow the status in `status`.
+    /// Sets the response for a path. `status` holds the HTTP status, optionally followed by extra header lines.
     pub fn respond(&self, path: &'static str, status: &str, body: &Value) {
         let body = body.to_string();
         let response = format!("HTTP/1.1 {status}\r\ncontent-length: {}\r\n\r\n{body}", body.len());
@@ -142,7 +145,7 @@ async fn serve(listener: TcpListener, responses: Responses, key_requests: watch:
         key_requests.send_modify(|count| *count += usize::from(path == KEYS));
         let response = responses.lock().get(path.as_str()).cloned();
         match response {
-            // The client closes the connection early if the response is too large.
+            // Ignore write errors, because the client closes the connection early if the response is too large.
             Some(response) => drop(stream.write_all(response.as_bytes()).await),
             None => unanswered.push(stream),
         }

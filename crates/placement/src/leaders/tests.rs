@@ -19,7 +19,7 @@ fn cluster(counts: &[usize], load: u64) -> LeaderInput {
     LeaderInput { shards: (0..).zip(leaders).map(led).collect(), leaving: BTreeSet::new() }
 }
 
-/// Plans and executes one round of transfers, and checks that they are allowed.
+/// Plans up to `limit` leadership transfers, checks that each is allowed, and applies them to `input`.
 fn transfer(input: &mut LeaderInput, limit: usize) -> Vec<LeaderTransfer> {
     let transfers = plan_leader_transfers(input, limit);
     assert!(transfers.len() <= limit);
@@ -53,8 +53,8 @@ fn count(input: &LeaderInput, node: u8) -> usize {
 fn small_differences_in_leader_counts_cause_no_transfer() {
     for counts in [&[45, 40, 43][..], &[2, 1, 1], &[1, 0, 0], &[5], &[]] {
         for load in [0, 19, 100, 10_000, u64::MAX] {
-            // High load changes nothing. If one node leads two equally busy shards and the other nodes lead one each, a
-            // transfer would only move the imbalance.
+            // Even under high load, no transfer is planned. If one node leads two equally busy shards and the other
+            // nodes lead one each, a transfer would only move the imbalance to another node.
             assert_eq!(plan_leader_transfers(&cluster(counts, load), 8), [], "{counts:?} at load {load}");
         }
     }
@@ -150,9 +150,9 @@ proptest! {
         }
     }
 
-    /// A few leader transfers per shard are allowed: a fluctuation can push a load just over a threshold, and the
-    /// resulting transfer can enable a few more. A shard whose leadership bounces between nodes would move in many of
-    /// the rounds.
+    /// The test allows a few leadership transfers per shard. A fluctuation can push a load just over a threshold, and
+    /// the resulting transfer can trigger a few more. If a shard's leadership bounced between nodes, it would move in
+    /// many of the test's 40 planning rounds.
     #[test]
     fn no_leadership_moves_back_and_forth_when_loads_fluctuate_by_ten_percent(mut input in any_cluster(), seed in any::<u64>()) {
         settle(&mut input, 8);

@@ -26,17 +26,17 @@ struct Balancer<'a> {
     up: Vec<usize>,
     /// Largest difference in fullness (replicas per unit of weight) at which two nodes still count as balanced.
     tolerance: u64,
-    /// For each node, the fewest replicas that it can end up with if the caller executes only some of the planned
-    /// balancing moves.
+    /// For each node, its number of replicas if the caller executes only the balancing moves away from that node, and
+    /// none to it.
     fewest: Vec<u64>,
-    /// For each node, its number of replicas if the caller executes only the balancing moves to that node, and none
-    /// away from it.
+    /// For each node, the most replicas that it can end up with. That happens if the caller executes all planned
+    /// balancing moves to that node, and none away from it.
     most: Vec<u64>,
 }
 
 impl Balancer<'_> {
-    /// Plans moves from one list of candidates until the list is used up. Returns true if it planned any move. The
-    /// caller must then call it again, because the planned moves may have made further moves possible.
+    /// Plans balancing moves until one list of candidate shards is used up. Returns true if it planned any move. In
+    /// that case, call this method again, because the planned moves may have made further moves possible.
     fn sweep(&mut self) -> bool {
         let mut candidates = None;
         let mut has_planned = false;
@@ -51,7 +51,8 @@ impl Balancer<'_> {
         has_planned
     }
 
-    /// Finds a move to the emptiest possible node, from the fullest possible node.
+    /// Finds a replica move that improves the balance. Prefers the emptiest node as the target, and then the fullest
+    /// node as the source.
     fn next_move(&self, candidates: &mut Option<Candidates>) -> Option<(ShardId, usize, usize)> {
         let layout = &*self.layout;
         let mut emptiest_first: Vec<_> = self.up.iter().map(|node| (layout.nodes[*node].fullness(), *node)).collect();
@@ -71,8 +72,8 @@ impl Balancer<'_> {
         None
     }
 
-    /// True if the giving node is still at least as full as the receiving node after a move. Each argument is a node
-    /// and its number of replicas before the move.
+    /// True if, after one replica moves from `from` to `to`, `from` still has at least as many replicas per unit of
+    /// weight as `to`. Each argument is a node's index and its number of replicas before the move.
     fn improves(&self, (from, giver_has): (usize, u64), (to, receiver_has): (usize, u64)) -> bool {
         let weight = |node: usize| u64::from(self.layout.nodes[node].weight);
         giver_has.saturating_sub(1) * weight(to) >= (receiver_has + 1) * weight(from)
@@ -81,8 +82,8 @@ impl Balancer<'_> {
     fn may_move(&self, shard: ShardId, from: usize, to: usize) -> bool {
         let layout = &*self.layout;
         let holders = layout.holders(shard);
-        // The caller may execute a shard's first move before the planned moves of other shards. That move must
-        // therefore improve the balance whether or not those other moves happen.
+        // The caller may execute a shard's first planned move before the moves that were planned earlier for other
+        // shards. Such a first move must therefore improve the balance with or without those other moves.
         let is_safe = layout.has_moved(shard) || self.improves((from, self.fewest[from]), (to, self.most[to]));
         is_safe
             && holders.contains(&from)
@@ -96,17 +97,17 @@ fn keeps_zone_spread(layout: &Layout, shard: ShardId, from: usize, to_zone: usiz
     from_zone == to_zone || layout.replicas_in_zone(shard, to_zone) < layout.replicas_in_zone(shard, from_zone)
 }
 
-/// Shards with their distance on the hash ring to the node that would receive a replica, the nearest first.
+/// Priority queue of shards that could move to one node. The shard nearest to that node on the hash ring comes first.
 type Queue = BinaryHeap<Reverse<(u64, ShardId)>>;
 
-/// Caches the shards that could move between two nodes, so that a sweep examines each shard once per pair of nodes.
-/// Moves do not update the cache, so each shard must be checked again before it moves.
+/// Caches the shards that could move between two nodes. With the cache, one balancing pass examines each shard only
+/// once per pair of nodes. Moves do not update the cache, so each shard must be checked again before it moves.
 struct Candidates {
     /// For each node, the shards that it holds.
     held: Vec<Vec<ShardId>>,
     /// For each source node and target zone, the shards that can move there without worsening their spread over zones.
-    /// If zones differ in size, their nodes stay unbalanced, so the planner keeps looking for moves between them. An
-    /// empty list rules out all nodes of the target zone at once.
+    /// An empty list rules out all nodes of the target zone at once. This saves time when zones differ in size: their
+    /// nodes can never be balanced, so the planner searches for moves between them again and again.
     to_zone: Vec<Vec<Option<Vec<ShardId>>>>,
     /// For each pair of source node and target node, the shards that the planner has not yet tried to move between
     /// them.

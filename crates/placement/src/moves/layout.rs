@@ -10,8 +10,8 @@ use crate::plan::{NodeState, PlanNode};
 use crate::ring::NodePoints;
 
 pub(super) struct Layout {
-    /// The input's nodes, sorted by uuid, and then the nodes that only the shards name. The planner identifies a node
-    /// by its index in this list.
+    /// The nodes of the planner's input, sorted by uuid. They are followed by the nodes that hold a replica but are
+    /// missing from the input's node list. The planner identifies a node by its index in this field.
     pub(super) nodes: Vec<Node>,
     /// For each zone, the number of nodes that are up.
     up_nodes_in_zone: Vec<usize>,
@@ -69,7 +69,8 @@ pub(super) fn fullness(replicas: u64, weight: u64) -> u64 {
 
 impl Layout {
     pub(super) fn new(input: &MoveInput) -> Layout {
-        // Integers are much faster to compare than byte arrays, and every replica needs one lookup.
+        // Key the node map by integers, which are much faster to compare than the uuids' byte arrays. Speed matters,
+        // because the map is searched once for every replica.
         let key = |uuid: NodeUuid| u128::from_be_bytes(uuid.0);
         let by_uuid: BTreeMap<u128, &PlanNode> = input.nodes.iter().map(|node| (key(node.node), node)).collect();
         let mut zones = BTreeMap::<&str, usize>::new();

@@ -66,7 +66,8 @@ fn counts(input: &MoveInput) -> Vec<usize> {
     input.nodes.iter().map(|node| held_by(input, node.node)).collect()
 }
 
-/// Plans the moves, and returns the numbers of each move's source node and destination node.
+/// Plans the moves, and returns each move as a pair of source node and destination node. A node is given by the first
+/// byte of its UUID.
 fn steps(input: &MoveInput) -> Vec<(Option<u8>, Option<u8>)> {
     let number = |node: NodeUuid| node.0[0];
     plan_moves(input).iter().map(|planned| (planned.from.map(number), planned.to.map(number))).collect()

@@ -19,8 +19,8 @@ pub(super) struct Assignment {
 /// - the node that the shard would leave, if any.
 pub(super) type Options<'a> = dyn Fn(&[usize], usize, Option<usize>) -> Vec<usize> + 'a;
 
-/// One move of a replica: `shard` would leave the node `given_up`. The destination node is this step's key in the
-/// search's `reached` map.
+/// A replica move that the search considers: `shard` would leave the node `given_up`. The search stores each step in
+/// its `reached` map, with the move's destination node as the key.
 struct Step {
     shard: usize,
     given_up: Option<usize>,
@@ -57,8 +57,8 @@ impl Assignment {
     pub(super) fn place(&mut self, shard: usize, options: &Options<'_>) -> bool {
         let mut reached: BTreeMap<usize, Step> = BTreeMap::new();
         let mut open = VecDeque::new();
-        // Move each shard at most once per search. `options` checks one move at a time, so two moves of one shard could
-        // together break a constraint.
+        // Move each shard at most once per search. The callback `options` checks each move in isolation, so two moves
+        // of one shard could together break a placement rule.
         let mut exchanged = BTreeSet::from([shard]);
         let reach = |reached: &mut BTreeMap<usize, Step>, open: &mut VecDeque<usize>, shard: usize, given_up| {
             for node in options(&self.shards[shard], shard, given_up) {
@@ -83,8 +83,9 @@ impl Assignment {
         false
     }
 
-    /// Performs the replica moves that the search found. Starts with the move to the node `with_room`, which has spare
-    /// capacity. Each move frees capacity for the next, and the last step gives the original shard its new node.
+    /// Performs the chain of replica moves that the search found. The first move goes to the node `with_room`, which
+    /// has spare capacity. Each move frees a place on its source node, and the next move fills that place. The last
+    /// free place goes to the shard that needed another node.
     fn exchange(&mut self, with_room: usize, mut reached: BTreeMap<usize, Step>) {
         self.load[with_room] += 1;
         let mut taken = with_room;

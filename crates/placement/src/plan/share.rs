@@ -1,15 +1,15 @@
-//! Computes each node's fair share and its load bound.
+//! Computes each node's fair share of the replicas or leaderships, and the maximum number that the node may hold.
 
 /// Maximum load of a node, as a percentage of its fair share. The extra 15% lets a slightly overloaded node keep its
 /// replicas.
 const BOUND_PERCENT: usize = 115;
 
-/// Returns the maximum load of each node when `wanted` replicas or leaderships are distributed. No node may hold more
-/// than `most`.
+/// Returns the maximum number of replicas (or leaderships) that each node may hold when `wanted` of them are
+/// distributed. No node may hold more than `most`.
 ///
-/// A node's fair share is proportional to its weight. A node whose fair share exceeds `most` gets `most`, and the other
-/// nodes divide the excess. A node's maximum load is 1.15 times its fair share, rounded up. The maximum loads add up to
-/// at least `wanted`, unless `most` makes that impossible.
+/// A node's fair share is proportional to its weight. If a node's fair share exceeds `most`, its maximum load is
+/// `most`, and the other nodes divide the excess. Any other node's maximum load is 1.15 times its fair share, rounded
+/// up and capped at `most`. The maximum loads add up to at least `wanted`, unless `most` makes that impossible.
 pub(super) fn bounds(weights: &[usize], wanted: usize, most: usize) -> Vec<usize> {
     let mut bounds: Vec<usize> = vec![0; weights.len()];
     let (mut left, mut sharing) = (wanted, weights.iter().sum::<usize>());
@@ -41,8 +41,9 @@ mod tests {
 
     #[test]
     fn excess_share_of_a_heavy_node_goes_to_the_other_nodes() {
-        // The node of weight 10 is capped at 100 of the 300 replicas. The other three nodes share 200 replicas. Each
-        // may exceed its fair share by 15%, so it may hold 200 / 3 * 1.15, rounded up to 77.
+        // There are 300 replicas of 100 shards. A node holds at most one replica per shard, so the node of weight 10 is
+        // capped at 100. The other three nodes share 200 replicas. Each may exceed its fair share by 15%, so it may
+        // hold 200 / 3 * 1.15, rounded up to 77.
         assert_eq!(bounds(&[1, 10, 1, 1], 300, 100), [77, 100, 77, 77]);
     }
 

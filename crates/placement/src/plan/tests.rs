@@ -100,7 +100,8 @@ proptest! {
         prop_assert_eq!(again, first);
     }
 
-    /// The load bounds hold even if the current placement comes from an unrelated cluster.
+    /// The new plan must respect each node's load limit, even if the current placement was planned for an unrelated
+    /// cluster.
     #[test]
     fn plan_is_valid_from_any_current_placement(before in cluster(), after in cluster()) {
         let current = planned(&before).resulting_placement();

@@ -27,8 +27,9 @@ pub fn without_sequence(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
     Ok(again)
 }
 
-/// Rewrites a client's `Subscribe` frame for replay: sets its sequence number to 0 and makes it resume after
-/// `after_revision`. If `after_revision` is 0, the revision in the frame is kept.
+/// Rewrites a client's `Subscribe` frame so that the gateway can send it again. Sets the frame's sequence number to 0,
+/// and makes the subscription resume after `after_revision`. If `after_revision` is 0, the revision in the frame is
+/// kept.
 pub fn resubscribe(frame: &[u8], after_revision: u64) -> Result<Vec<u8>, Malformed> {
     let subscribe = ClientEnvelope::peek(frame)?.subscribe().ok_or(Malformed("the frame does not subscribe"))?;
     let again = without_sequence(frame)?;
@@ -57,8 +58,8 @@ pub fn with_added_credit(frame: &[u8], credit: &[u8]) -> Result<Vec<u8>, Malform
         }
         Ok(number)
     };
-    // Cap the sum at `u32::MAX`, because `Subscribe.credit` is a 32-bit field. The cap is harmless, because the limit
-    // on a consumer's deliveries is far lower.
+    // Cap the sum at `u32::MAX`, because `Subscribe.credit` is a 32-bit field. The cap is harmless, because a consumer
+    // can never hold nearly that many unacknowledged deliveries.
     let events = number(subscribe, CREDIT)?.saturating_add(number(credit, CREDIT_EVENTS)?).min(u32::MAX.into());
     // Replace the old `credit` field instead of appending a new one, so that the frame does not grow each time credit
     // is added.
@@ -102,7 +103,7 @@ pub fn with_after_revision(request: &[u8], after_revision: u64) -> Bytes {
     }
     let mut changed = Vec::with_capacity(request.len() + key_len(REVISION) + encoded_len_varint(after_revision));
     changed.extend_from_slice(request);
-    // Appending is enough, because the last occurrence of a protobuf field wins.
+    // Append the new revision without removing an old one. If a protobuf field occurs twice, the last occurrence wins.
     encode_key(REVISION, WireType::Varint, &mut changed);
     encode_varint(after_revision, &mut changed);
     changed.into()

@@ -55,7 +55,8 @@ pub fn page(reasons: &[(ErrorReason, String)]) -> String {
 }
 
 impl ReasonComment {
-    /// Parses a reason's comment; `None` if no sentence begins with a status code.
+    /// Parses the proto comment of an `ErrorReason` value. Returns `None` if no sentence begins with a gRPC status
+    /// code.
     fn read(comment: &str) -> Option<ReasonComment> {
         let text = comment.split_whitespace().collect::<Vec<_>>().join(" ");
         let sentences: Vec<&str> = text.trim_end_matches('.').split(". ").collect();

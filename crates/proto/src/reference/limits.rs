@@ -52,7 +52,7 @@ impl Limit {
         Limit { beyond: reason(with), ..self }
     }
 
-    /// Sets the text that says what happens beyond the limit. Used for limits that return no error.
+    /// Sets the text that says what happens when the limit is exceeded. Used where exceeding the limit causes no error.
     fn then(self, happens: &str) -> Limit {
         Limit { beyond: happens.to_owned(), ..self }
     }

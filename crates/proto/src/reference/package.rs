@@ -1,4 +1,5 @@
-//! Reads the public package's descriptor into services, calls, messages and enums, with their comments.
+//! Parses the protobuf descriptor of the public API, `conclave.v1`. The result lists the services, calls, messages and
+//! enums, with their comments.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,8 @@ use prost_types::{
 const PACKAGE: &str = "conclave.v1";
 const WITH_COMMENTS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public_with_comments.binpb"));
 
-// Field numbers from descriptor.proto, which make up the source location path of an element.
+// Field numbers from descriptor.proto. Protobuf identifies the source location of a definition, such as a message or a
+// field, by a path of these numbers.
 const FILE_MESSAGE: i32 = 4;
 const FILE_ENUM: i32 = 5;
 const FILE_SERVICE: i32 = 6;
@@ -67,7 +69,7 @@ pub struct Field {
 /// A field's cardinality and type.
 pub enum Holds {
     One(Kind),
-    /// A field declared `optional`, whose absence is meaningful.
+    /// A field declared `optional`, so that an unset field can be told apart from one with the default value.
     Optional(Kind),
     Many(Kind),
     Map(Kind, Kind),

@@ -100,8 +100,8 @@ impl ApiError {
             .with("revision", revision)
     }
 
-    /// Error for a revision in `field` that is too old. The room keeps only the state changes after the revision
-    /// `kept_after`.
+    /// Error for a request whose `field` holds a revision from before the room's stored history. The room keeps only
+    /// the state changes after the revision `kept_after`.
     pub fn revision_too_old(field: &str, kept_after: u64) -> Self {
         let message =
             format!("{field} is too old: the room keeps only the changes after revision {kept_after}; read again");
@@ -216,8 +216,8 @@ impl ApiError {
         error.with("method", name).with("feature_level", level).with("old_hosts", old_hosts)
     }
 
-    /// Error for a bug in `what`. This function logs the bug, with the trace id if the call is traced. The error
-    /// message only tells the client to look at the server logs.
+    /// Returns the error for a bug in the component or operation that `what` names. Also logs the bug, with the trace
+    /// id if the call is traced. The error message only tells the client to look at the server logs.
     pub fn internal(what: &str) -> Self {
         tracing::error!(what, "a call ends with INTERNAL");
         ApiError::new(

@@ -1,5 +1,5 @@
-//! Tests that writers of a replica's state exclude each other, and that a stopped or failed replica rejects local
-//! writes.
+//! Tests that only one writer at a time changes a replica's state, and that a stopped or failed replica rejects local
+//! (unreplicated) writes.
 
 use std::pin::pin;
 
@@ -88,7 +88,7 @@ async fn apply_entry_with_index(applier: &mut Applier, index: u64) {
     applier.apply(stream::iter([Ok((entry(index), None))])).await.expect("it applies");
 }
 
-/// Returns a snapshot of another replica that has applied two entries and one local write.
+/// Returns a snapshot of a second replica, which has applied two log entries and made one write that is not replicated.
 async fn snapshot_of_two_entries_and_one_local_write() -> (SnapshotMeta, SnapshotState) {
     let mut other = replica();
     for index in 0..2 {

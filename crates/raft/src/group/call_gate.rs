@@ -1,9 +1,9 @@
 //! Ends a replica's pending calls to openraft before openraft's core task is stopped.
 //!
-//! openraft logs an error for each call that finds the core task stopped, even after an orderly shutdown. The call's
-//! own future writes that log line, so the line is avoided if the future is never polled again.
+//! openraft logs an error for each call that finds the core task stopped, even after an orderly shutdown. The error is
+//! logged while the call's future is being polled. This module therefore stops polling the pending calls.
 //!
-//! The methods of openraft's `trigger()` log nothing, and need no gate.
+//! Calls through openraft's `trigger()` log nothing, so this module does not need to end them.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -23,10 +23,10 @@ pub(crate) struct CallGate {
 }
 
 impl CallGate {
-    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as the gate is closed. A call that fails this way may
-    /// still have had its effect.
+    /// Runs `call`, or fails with [`Fatal::Stopped`] as soon as this `CallGate` is closed. A call that fails this way
+    /// may still have taken effect.
     ///
-    /// `call` must not block and must not use this gate itself, because it is polled under the gate's lock.
+    /// `call` must not block and must not use this gate, because the gate holds its lock while it polls `call`.
     pub async fn run<T, E: From<Fatal<Raft>>>(&self, call: impl Future<Output = Result<T, E>>) -> Result<T, E> {
         let mut call = pin!(call);
         // Create this future before reading the flag, so that no wakeup is missed.
@@ -51,7 +51,7 @@ impl CallGate {
         *self.is_closed.read()
     }
 
-    /// Fails all present and future calls. Does not wait for the tasks of these calls to run.
+    /// Makes all running and future calls fail. Returns at once, without waiting for the running calls to notice.
     pub fn close(&self) {
         *self.is_closed.write() = true;
         self.closed.notify_waiters();

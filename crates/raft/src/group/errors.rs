@@ -17,7 +17,8 @@ pub enum ProposeError {
     /// Too many proposals are pending in this group. This one was not appended.
     #[error("too many proposals wait")]
     Overloaded,
-    /// The replica has stopped; a proposal it had accepted may still commit elsewhere.
+    /// The replica has stopped. If it had already accepted the proposal, the other replicas may still commit the
+    /// proposal.
     #[error("the replica has stopped")]
     Stopped,
 }
@@ -52,7 +53,7 @@ pub enum LeadershipTransferError {
     NotLeader,
     #[error("leadership is being handed over already")]
     InProgress,
-    /// No other reachable voter caught up with the log in time.
+    /// There is no target for the transfer: no other reachable voter caught up with the log in time.
     #[error("no other voter has the whole log")]
     NoTarget,
     /// The leadership transfer timed out. This replica rejects writes until the next election.
@@ -78,7 +79,8 @@ pub enum MembershipError {
     Stopped,
 }
 
-/// Error of a local write. Retrying on this replica does not help.
+/// Error of a local write, which changes only this replica's state and bypasses the Raft log. Retrying on this replica
+/// does not help.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum LocalWriteError {
     /// The replica has stopped, or is about to: nothing was written.

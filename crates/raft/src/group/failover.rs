@@ -1,9 +1,10 @@
-//! Elects a new leader without waiting for the leader's lease, once the leader's process is known to have ended.
+//! Elects a new leader as soon as the old leader's process is known to have ended, without waiting for the old leader's
+//! lease to expire.
 //!
 //! When the transport tells a follower that the leader's process has ended, the follower ignores the leader's lease and
-//! asks for pre-votes. Followers whose own transport has not reported this still refuse pre-votes. An election
-//! therefore starts only if a majority has lost the leader. The lease only protects a healthy leader from needless
-//! elections: neither reads nor writes rely on it.
+//! asks for pre-votes. Followers that have no such report from their own transport still refuse pre-votes. An election
+//! therefore starts only if a majority has lost the leader. Ignoring the lease is safe, because neither reads nor
+//! writes rely on it: it only protects a healthy leader from needless elections.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -20,11 +21,13 @@ use crate::PeerAddress;
 use crate::node::Shared;
 use crate::types::Vote;
 
-/// Number of turns in one heartbeat interval. In each turn, one follower asks for pre-votes. A turn takes 30 ms by
-/// default, which is enough for the other followers to receive the request before their own turn.
+/// After their leader has gone, the followers take turns at asking for pre-votes. This is the number of turns in one
+/// heartbeat interval. A turn takes 30 ms by default, which is enough for one follower's request to reach the others
+/// before their own turns begin.
 const TURNS_PER_HEARTBEAT: u32 = 10;
 /// Number of times that a follower asks for pre-votes before it leaves the election to openraft's timer. The pause
-/// doubles each time. With the default timeouts, the last attempt comes just after the other followers' leases end.
+/// between attempts doubles each time. With the default timeouts, the last attempt comes just after the old leader's
+/// lease has ended on the other followers.
 const ATTEMPTS: u32 = 5;
 
 /// Lets a follower detect that its leader's process has ended, and start an election early.
@@ -41,10 +44,10 @@ pub(crate) struct Failover {
 /// Record of the last leader lease that this replica stopped honouring because the leader's process had ended.
 #[derive(Clone, Copy)]
 pub(crate) struct LeaseWaiver {
-    /// The vote of the leader that held the lease.
+    /// The Raft vote that identifies the leader that held the lease.
     vote: Vote,
     at: Instant,
-    /// True if this replica has granted another follower's pre-vote since it waived the lease.
+    /// True if this replica has granted another follower's pre-vote since it stopped honouring the old leader's lease.
     has_granted_pre_vote: bool,
 }
 
@@ -66,21 +69,23 @@ impl Failover {
         }
     }
 
-    /// Records that another follower is about to start an election, so that this replica does not compete with it.
+    /// Records that this replica has granted a pre-vote to another follower. That follower is about to start an
+    /// election, and this replica should not compete with it.
     pub(crate) fn note_granted_pre_vote(&self) {
         if let Some(waiver) = &mut *self.waiver.lock() {
             waiver.has_granted_pre_vote = true;
         }
     }
 
-    /// True if this replica stopped honouring (waived) the lease of the leader with `vote`, but still receives calls
-    /// from that leader. openraft never renews a waived lease, and so would grant pre-votes against this live leader.
-    /// The caller must refuse those pre-votes itself.
+    /// True if this replica stopped honouring (waived) the lease of the leader identified by `vote`, but still receives
+    /// calls from that leader. openraft never renews a waived lease, so it would grant other replicas' pre-votes
+    /// although the leader is alive. The caller must refuse those pre-votes itself.
     pub(crate) fn is_waived_leader_alive(&self, vote: Vote) -> bool {
         let Some(waiver) = self.waiver.lock().filter(|waiver| waiver.vote == vote) else { return false };
         let options = &self.node.options;
-        // A dead leader's last calls may still finish shortly after this replica waived the leader's lease. Those calls
-        // do not show that the leader is alive, so ignore one heartbeat interval.
+        // This replica stopped honouring the leader's lease at `waiver.at`. A dead leader's last calls may still finish
+        // shortly after that time. So ignore the calls of the first heartbeat interval: they do not show that the
+        // leader is alive.
         let counts_from = waiver.at + options.heartbeat_interval;
         self.heard.at().is_some_and(|at| at > counts_from && at.elapsed() < options.election_timeout_max)
     }
@@ -92,14 +97,15 @@ impl Failover {
         }
     }
 
-    /// Stops honouring the lease of the leader that `vote` identifies, and asks for pre-votes until an election starts.
+    /// Ignores the remaining lease of the leader that `vote` identifies, so that an election can start early. Then asks
+    /// for pre-votes until an election starts.
     async fn replace_leader(&self, vote: Vote) {
         let leader = vote.leader_id.node_id;
         tracing::debug!(group = self.group.0, leader, "the leader's process has ended; waiving its lease");
         *self.waiver.lock() = Some(LeaseWaiver { vote, at: Instant::now(), has_granted_pre_vote: false });
-        // A leadership transfer to another replica is openraft's only way to end a lease early, and has no other effect
-        // on this replica. openraft ignores the request if the vote has changed. An error can be ignored, because it
-        // means that this replica is stopping.
+        // Tell this replica that leadership is being transferred to another replica. That is openraft's only way to end
+        // the leader's lease early, and it has no other effect on this replica. openraft ignores the request if the
+        // vote has changed. An error can be ignored, because it means that this replica is stopping.
         let _ = self.gate.run(self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, leader, None))).await;
 
         let followers: Vec<u64> = {
@@ -108,7 +114,8 @@ impl Failover {
         };
         let turn = self.node.options.heartbeat_interval / TURNS_PER_HEARTBEAT;
         let Some(position) = followers.iter().position(|voter| *voter == self.replica.0) else { return };
-        // The order differs between groups, so that the new leaders are spread over the surviving nodes.
+        // The followers ask for pre-votes one after the other. Their order differs between groups, so that the new
+        // leaders are spread over the surviving nodes.
         let turns_before = (position + usize::from(self.group.0)) % followers.len();
         let mut pause = turn * (turns_before as u32 + 1);
         for attempt in 0..ATTEMPTS {
@@ -120,7 +127,8 @@ impl Failover {
         }
     }
 
-    /// True if the leader with `vote` is still silent, and no replica is known to have begun replacing it.
+    /// True if the leader identified by `vote` has still not been heard from, and this replica knows of no election to
+    /// replace it.
     fn is_election_needed(&self, vote: Vote) -> bool {
         let has_granted_pre_vote = self.waiver.lock().is_some_and(|waiver| waiver.has_granted_pre_vote);
         let is_same_vote = self.raft.server_metrics().borrow_watched().vote == vote;

@@ -19,8 +19,8 @@ impl Group {
     }
 
     /// Transfers leadership to a fully caught-up voter and returns the new leader. During the transfer, this replica
-    /// rejects new proposals and lets pending proposals finish. The transfer request is sent only once. If the request
-    /// is lost, the group has no leader until the next election.
+    /// rejects new proposals and lets pending proposals finish. This replica asks the voter only once to take over. If
+    /// that request is lost, the group has no leader until the next election.
     pub async fn transfer_leader(&self) -> Result<ReplicaId, LeadershipTransferError> {
         let voters = self.0.metrics().membership_config.voter_ids().map(ReplicaId).collect();
         self.0.hand_over(&voters, Instant::now() + self.0.node.options.transfer_timeout).await

@@ -30,8 +30,8 @@ use crate::log_scrub::LogScrub;
 use crate::stored_log::index_after;
 use crate::types::Raft;
 
-/// Interval for checking whether the store is damaged. A replica with a damaged store rejects incoming and outgoing
-/// calls at once, without waiting for this check.
+/// Interval at which the replica's background task checks whether the store is damaged. Calls do not depend on this
+/// check: once the store is damaged, the replica rejects all incoming and outgoing calls at once.
 const DAMAGE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Number of batches into which a node splits its groups' heartbeats in each interval. Heartbeats to the same peer in
@@ -55,10 +55,12 @@ pub(crate) struct Keeper {
 
 #[derive(Default)]
 pub(crate) struct BackgroundTaskState {
-    /// This replica's current leader term, and the time when it was first observed.
+    /// The term in which this replica leads, and the time at which the background task first saw it lead in that term.
+    /// `None` while the replica does not lead.
     led_since: Option<(LeaderTerm, Instant)>,
     compactions: u64,
-    /// True if a log compaction was triggered and the purge that follows the compaction has not run yet.
+    /// True if a Raft snapshot was triggered to compact the log, and the entries that the snapshot covers still have to
+    /// be purged.
     purge_due: bool,
 }
 
@@ -70,8 +72,8 @@ impl Keeper {
         let every = self.options.heartbeat_interval;
         let turn = u32::from(self.log.group.0) % HEARTBEAT_BATCHES;
         let mut heartbeat = interval_at(self.node_began + every * turn / HEARTBEAT_BATCHES, every);
-        // Several groups send their heartbeats at the same moment, in one gRPC message. Skip a missed tick instead of
-        // shifting the schedule, so that this group stays aligned with those groups.
+        // Several Raft groups send their heartbeats at the same moment, so that they share one gRPC message. Skip a
+        // missed tick instead of shifting the schedule, so that this group's heartbeats stay in that message.
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let mut look = interval(DAMAGE_INTERVAL);
         look.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -98,9 +100,9 @@ impl Keeper {
                 // Wake up periodically to check whether the store is damaged. On an idle follower, no other event wakes
                 // this task.
                 _ = look.tick() => {}
-                // openraft may skip this heartbeat: for a follower that just got an append, or when the leader has lost
-                // its quorum. An error only means that openraft's core task has ended. This loop ends when the core
-                // task ends, so the error is ignored.
+                // Ask openraft to send heartbeats. openraft may skip a follower that just got an append, and may send
+                // none if the leader has lost its quorum. The request fails only if openraft's core task has ended.
+                // This loop then ends too, so the error is ignored.
                 _ = heartbeat.tick(), if self.state.led_since.is_some() => {
                     let _ = self.raft.trigger().heartbeat().await;
                 }
@@ -117,8 +119,8 @@ impl Keeper {
         }
     }
 
-    /// Enables openraft's tick timer only if an election may be due. Returns the time at which this method must be
-    /// called again, if the timer is off only until then.
+    /// Enables openraft's tick timer if an election may be due, and disables it otherwise. If the timer is disabled
+    /// only until a certain time, returns that time. The caller must then call this method again at that time.
     fn update_tick_timer(&self, metrics: &RaftServerMetrics<Raft>) -> Option<Instant> {
         let clock = TickTimerState::of(metrics.state, &self.heard, self.options.election_timeout_max, Instant::now());
         self.raft.runtime_config().tick(clock == TickTimerState::Enabled);
@@ -138,8 +140,8 @@ impl Keeper {
 
     async fn scrub(&mut self) {
         match self.scrub.step() {
-            // The scrub has measured the entries that existed at startup. The log's full size is now known, so compact
-            // the log if it is over the limit.
+            // The scrub (the background verification of the log) has now read all entries that existed at startup, and
+            // has added up their sizes. Compact the log if its total size is over the limit.
             Ok(()) if self.scrub.is_done() => {
                 let most = self.options.keep_log_bytes.saturating_add(self.options.compact_after_bytes);
                 if self.log.measured_log_bytes() > most {
@@ -175,7 +177,8 @@ impl Keeper {
         });
     }
 
-    /// Returns this replica's leader term, if it leads and its quorum still answers.
+    /// Returns the term in which this replica leads. Returns `None` if it is not the leader, or if a quorum no longer
+    /// answers it.
     fn current_leader_term(&mut self, metrics: &RaftServerMetrics<Raft>) -> Option<LeaderTerm> {
         let vote = &metrics.vote;
         let leads = metrics.state == ServerState::Leader && vote.committed && vote.leader_id.node_id == self.replica.0;
@@ -210,13 +213,14 @@ impl Keeper {
     /// The leader checks the limit once per heartbeat interval, so it stops within one lease plus two heartbeat
     /// intervals. Followers start an election only after one lease plus an election timeout. An election timeout is at
     /// least two heartbeat intervals. So the old leader normally stops acting as leader before a new leader exists.
-    /// Correctness does not depend on that order, which a [waived lease](super::failover) can reverse.
+    /// Correctness does not depend on that order. Followers can reverse it when they [skip the lease](super::failover)
+    /// because the leader's process seems to have ended.
     fn max_time_without_quorum_response(&self) -> Duration {
         self.options.election_timeout_max + self.options.heartbeat_interval
     }
 
-    /// Triggers a log compaction if the log has grown enough. A log compaction only records the applied index.
-    /// Afterwards, the entries up to that index may be purged.
+    /// Triggers a log compaction if the log has grown enough. The compaction itself deletes nothing: it records the
+    /// applied index, up to which entries may then be purged.
     async fn compact_log_if_grown_enough(&mut self) {
         let due = self.applied.borrow().compactions_due;
         if due == self.state.compactions {
@@ -227,15 +231,16 @@ impl Keeper {
     }
 
     async fn compact(&mut self) {
-        // The trigger fails only if openraft's core task has ended, and then this background task ends too.
+        // Triggering the snapshot fails only if openraft's core task has ended. This background task then ends too, so
+        // the error needs no handling.
         self.state.purge_due = self.raft.trigger().snapshot().await.is_ok();
     }
 
     /// On a leader, updates the fully replicated index: every replica has all log entries before this index. Followers
     /// receive the index with the next append.
     ///
-    /// The index never exceeds the commit index, even if all replicas hold later entries. A later leader could replace
-    /// such an uncommitted entry, and not every replica would then hold the new entry at that index.
+    /// The fully replicated index never exceeds the commit index, even if all replicas hold later entries. Such entries
+    /// are uncommitted, so a later leader could replace them. Some replicas could then lack the replacements.
     fn update_fully_replicated_index(&self) {
         if self.state.led_since.is_none() {
             return;
@@ -250,7 +255,8 @@ impl Keeper {
     /// `keep_log_bytes` limit how much is kept.
     ///
     /// This function applies both limits, and openraft applies neither. If openraft applied one limit and this function
-    /// the other, the two would set different purge indexes in turn. But openraft's purge index must never decrease.
+    /// the other, each would set its own purge index, and one could lower the index that the other had set. openraft's
+    /// purge index must never decrease.
     async fn purge(&mut self) {
         self.state.purge_due = false;
         let compacted_end = index_after(self.raft.data_metrics().borrow_watched().snapshot);

@@ -41,15 +41,15 @@ impl SharedBarrier {
         let has_started = Arc::new(AtomicBool::new(false));
         let (starts, confirm) = (has_started.clone(), confirm());
         let confirmation = async move {
-            // Wait for the leadership confirmation that is still running. Awaiting that shared future also drives it,
-            // so it finishes even if the reads that started it are no longer polled.
+            // If the previous leadership confirmation is still running, wait for it. Awaiting its shared future also
+            // polls it, so it finishes even if the reads that started it are no longer polled.
             let previous = match running.filter(|running| running.peek().is_none()) {
                 Some(running) => running.await,
                 None => Ok(()),
             };
             starts.store(true, Ordering::SeqCst);
-            // If the previous confirmation found no quorum, fail these reads with the same error. A second attempt
-            // would only double the time until they fail.
+            // If the previous check of the leadership found no quorum, fail the reads that wait for this check with the
+            // same error. Checking again would only double the time until they fail.
             if previous == Err(ReadBarrierError::NoQuorum) { previous } else { confirm.await }
         };
         let confirmation = confirmation.boxed().shared();

@@ -3,9 +3,9 @@
 //! The tick timer wakes every replica 25 times a second to check whether a heartbeat or an election is due. With 64
 //! groups, these wakeups cost a third of a core on three idle hosts (bench/README.md). Most of the wakeups are
 //! unnecessary. A leader does not need the timer, because the leader's background task triggers the heartbeats. A
-//! follower does not need the timer just after hearing from its leader. The follower cannot start an election until the
-//! leader's lease and an election timeout have passed. So a replica runs the timer only while it hears nothing from a
-//! leader.
+//! follower that has just heard from its leader does not need the timer either, because it cannot start an election
+//! until the leader's lease and an election timeout have passed. So a replica runs the timer only when it has not heard
+//! from a leader for a while.
 
 use std::time::Duration;
 
@@ -32,16 +32,17 @@ impl LastLeaderContact {
 pub(crate) enum TickTimerState {
     /// The timer runs, because an election may be due.
     Enabled,
-    /// The timer is off: this replica leads, and its background task triggers the heartbeats.
+    /// The timer is off, because this replica is the leader. The replica's background task triggers the heartbeats
+    /// instead.
     Paused,
     /// The timer is off until the given time, because this replica recently heard from its leader.
     PausedUntil(Instant),
 }
 
 impl TickTimerState {
-    /// Decides whether a replica in the role `state` needs the tick timer. `quiet` is how long a follower keeps the
-    /// timer off after its leader's last call. `quiet` must be shorter than the time after which the follower starts an
-    /// election.
+    /// Decides whether a replica in the role `state` needs the tick timer. A follower keeps the timer off for the time
+    /// `quiet` after it last heard from its leader. `quiet` must be shorter than the time after which the follower
+    /// starts an election.
     pub(crate) fn of(state: ServerState, heard: &LastLeaderContact, quiet: Duration, now: Instant) -> TickTimerState {
         match state {
             ServerState::Leader => TickTimerState::Paused,

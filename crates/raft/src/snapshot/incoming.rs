@@ -116,7 +116,8 @@ impl Incoming {
             if self.lacks_capacity_for_transfer(transfer, now, idle_limit) {
                 return SnapshotPartOutcome::Busy;
             }
-            // Drop the group's previous staging area, and any idle one, before creating a new one.
+            // Before starting to stage the new snapshot, drop this group's previous partial snapshot and the idle
+            // partial snapshots of other groups.
             self.present.retain(|group, other| *group != transfer.group && !other.is_idle(now, idle_limit));
             match PartialSnapshot::begin(engine, transfer, now) {
                 Ok(gathering) => drop(self.present.insert(transfer.group, gathering)),
@@ -146,8 +147,8 @@ impl Incoming {
         self.present.remove(&group);
     }
 
-    /// True if this node already receives the maximum number of snapshots, and so cannot accept `transfer`. An active
-    /// transfer to the same group does not count, because the new transfer replaces the active one.
+    /// True if this node is already receiving the maximum number of snapshots, and so cannot accept `transfer`. A
+    /// running transfer for the same Raft group is not counted, because `transfer` would replace it.
     pub(crate) fn lacks_capacity_for_transfer(&self, transfer: Transfer, now: Instant, idle_limit: Duration) -> bool {
         let others = self.present.iter().filter(|(group, _)| **group != transfer.group);
         others.filter(|(_, other)| !other.is_idle(now, idle_limit)).count() >= MAX_SNAPSHOT_RECEIVES

@@ -12,7 +12,8 @@ use crate::harness::{Cluster, GROUP, TIMEOUT, UNACCEPTABLE, options_for_stable_l
 
 const VOTE: u32 = 2;
 
-/// Returns the group's log key of the given kind, as laid out on disk.
+/// Returns the on-disk key of a record in the group's Raft log. The byte `kind` selects the record type, such as `v`
+/// for the vote.
 fn log_key(kind: u8) -> Vec<u8> {
     let [high, low] = GROUP.0.to_be_bytes();
     vec![high, low, kind]

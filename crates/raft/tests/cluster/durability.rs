@@ -95,7 +95,7 @@ async fn quickly_restarted_leader_serves_no_stale_reads() {
 }
 
 /// Starts a single-replica group on `engine`. Also returns the task that syncs the log. When that task ends, it returns
-/// the result of its last step and the syncer.
+/// two things: the result of its last step, and the `LogSyncer` itself.
 async fn alone(engine: Arc<dyn Engine>) -> (Group, JoinHandle<(Step, LogSyncer)>) {
     struct NoPeers;
     impl conclave_raft::PeerTransport for NoPeers {

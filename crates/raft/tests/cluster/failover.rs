@@ -1,4 +1,5 @@
-//! Tests the early election after the transport has reported that a leader's process has ended.
+//! Tests that followers elect a new leader without waiting for the old leader's lease to expire, once the transport
+//! reports that its process has ended.
 
 use conclave_raft::RaftOptions;
 use conclave_types::{GroupId, ReplicaId};
@@ -13,8 +14,8 @@ fn long_lease_options() -> RaftOptions {
     RaftOptions { election_timeout_min: LEASE / 2, election_timeout_max: LEASE, ..RaftOptions::default() }
 }
 
-/// Returns the leader of `GROUP` and its followers. First waits until each follower has applied an entry and is
-/// watching for the leader's process to end.
+/// Returns the leader of `GROUP` and its followers. First waits until each follower has applied an entry and has
+/// started to monitor the leader, so that it will notice when the leader's process ends.
 async fn wait_for_leader_and_followers(cluster: &Cluster) -> (u64, Vec<u64>) {
     let index = cluster.propose("first").await;
     let (leader, _) = cluster.leader().await;
@@ -26,7 +27,7 @@ async fn wait_for_leader_and_followers(cluster: &Cluster) -> (u64, Vec<u64>) {
     (leader, followers)
 }
 
-/// Drops the appends to one replica from now on.
+/// Makes the network drop all further Raft append requests to `replica`.
 fn drop_appends_to(cluster: &Cluster, replica: u64) {
     cluster
         .network
@@ -80,8 +81,8 @@ async fn killed_leader_is_replaced_after_its_lease_if_only_one_follower_detects_
     let mut cluster = Cluster::start(3, RaftOptions::default()).await;
     let (leader, followers) = wait_for_leader_and_followers(&cluster).await;
     cluster.kill(leader).await;
-    // Tell only one follower that the leader's process has ended. The other follower thus waits for the leader's lease
-    // to expire, as version 0.1.0 always does.
+    // Tell only one follower that the leader's process has ended. The other follower waits for the leader's lease to
+    // expire, just as a follower that runs Conclave 0.1.0 always does.
     cluster.network.report_gone(followers[0], leader);
     cluster.propose("afterwards").await;
     assert!(followers.contains(&cluster.leader().await.0));
@@ -98,7 +99,8 @@ async fn follower_that_wrongly_thinks_the_leader_died_never_deposes_it() {
     cluster.until("it gives up and watches again", || cluster.network.watchers(followers[0], leader) > 0).await;
 
     // Now the second follower stops hearing from the leader, and asks for pre-votes. The first follower was wrongly
-    // told that the leader is gone, and has waived the leader's lease. It must still refuse the pre-votes.
+    // told that the leader is gone, and so stopped honouring the leader's lease. But the first follower still hears
+    // from the leader, so it must refuse the pre-votes.
     let asked = cluster.network.calls(PRE_VOTE);
     drop_appends_to(&cluster, followers[1]);
     cluster.until("the other follower asks twice", || cluster.network.calls(PRE_VOTE) >= asked + 4).await;

@@ -22,7 +22,8 @@ pub const GROUP: GroupId = GroupId(3);
 /// Timeout for test waits, longer than any successful operation takes.
 pub const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The leader lease of [`options_for_stable_leader`]. A follower that hears nothing starts an election after 1.5 to 2 leases.
+/// Duration of the leader lease under [`options_for_stable_leader`]. A follower that hears nothing from its leader
+/// starts an election after 1.5 to 2 times this duration.
 pub const LEASE: Duration = Duration::from_secs(2);
 
 /// Returns options for tests in which a leader must stay leader. A busy machine can stall the test process for longer
@@ -90,12 +91,14 @@ pub struct Network {
 }
 
 impl Network {
-    /// Returns the number of replicas on the host `watcher` that watch the process of the host `watched`.
+    /// Returns the number of replicas on the host `watcher` that are waiting to be told when the process of the host
+    /// `watched` ends.
     pub fn watchers(&self, watcher: u64, watched: u64) -> usize {
         self.watches.lock().get(&(address(watcher), address(watched))).map_or(0, watch::Sender::receiver_count)
     }
 
-    /// Tells the host `watcher` that the process of the host `watched` has ended, whether or not that is true.
+    /// Tells the host with the id `watcher` that the process of the host with the id `watched` has ended. The report
+    /// may be false.
     pub fn report_gone(&self, watcher: u64, watched: u64) {
         self.watches.lock()[&(address(watcher), address(watched))].send_replace(());
     }
@@ -125,7 +128,7 @@ impl Network {
         self.handlers.lock()[&address(replica)].0.clone()
     }
 
-    /// Returns the number of calls of this kind so far.
+    /// Returns the number of Raft calls between hosts so far that had the given `kind`.
     pub fn calls(&self, kind: u32) -> u64 {
         self.calls.lock().get(&kind).copied().unwrap_or(0)
     }

@@ -49,7 +49,8 @@ fn fast_purging_options() -> RaftOptions {
     RaftOptions { compact_after_entries: 20, keep_log_entries: 1, ..options_for_stable_leader() }
 }
 
-/// Starts three hosts, kills one, and writes until the others have purged entries that it lacks.
+/// Starts three hosts and kills one follower. Then writes until the other two hosts have purged log entries that the
+/// killed follower lacks.
 async fn cluster_with_lagging_follower(
     payload: usize,
     entries: u64,

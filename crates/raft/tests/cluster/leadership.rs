@@ -34,8 +34,8 @@ async fn leadership_transfer_is_faster_than_an_election() {
     let target = cluster.group(before).transfer_leader().await.expect("followers have the whole log");
     let took = begun.elapsed();
     assert_ne!(target, ReplicaId(before));
-    // A normal election would start only after the leader's lease has ended. A shorter time proves that the transfer
-    // did not wait for one.
+    // A normal election would start only after the leader's lease has ended. A transfer that takes less than the lease
+    // therefore did not wait for such an election.
     assert!(took < LEASE, "took {took:?}");
     let (after, _) = cluster.wait_for_leader_among(&[target.0]).await;
     propose(&cluster.group(after), "second").await.expect("the new leader accepts");

@@ -84,7 +84,8 @@ async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() 
     for payload in &payloads {
         under_way.push(group.begin(payload.clone(), Some(term)).await.expect("it leads"));
     }
-    // Await the outcomes in reverse order. The proposals must still be applied in the order of the `begin` calls.
+    // Await the outcomes in reverse order, to show that only the order of the `begin` calls decides the order in which
+    // the proposals are applied.
     for proposed in under_way.into_iter().rev() {
         proposed.outcome().await.expect("it goes on leading");
     }
@@ -93,11 +94,12 @@ async fn proposals_are_applied_in_submission_order_even_if_awaited_in_reverse() 
 }
 
 /// A leader whose lease has expired rejects proposals. Once a follower answers, the leader accepts proposals again, in
-/// the same term. If the caller learned of a rejection too late, its next proposal could be applied without the
-/// rejected one. So `begin` must report the rejection before the caller begins another proposal.
+/// the same term. A caller that had not yet learned of a rejection could then get its next proposal applied, although
+/// the previous one was dropped. So `begin` must report the rejection before the caller begins another proposal.
 #[tokio::test(flavor = "multi_thread")]
 async fn beginning_a_proposal_succeeds_only_if_the_leader_appended_it() {
-    // `core_queue` must be large enough for all proposals that the test begins before the leader's lease expires.
+    // The test keeps starting proposals until the leader's lease expires. `core_queue`, the limit on requests queued
+    // for openraft, must be large enough to hold all of them.
     let cluster = Cluster::start(3, RaftOptions { core_queue: 4_096, ..options_for_stable_leader() }).await;
     let (leader, term) = cluster.leader().await;
     let followers: Vec<u64> = cluster.running().into_iter().filter(|replica| *replica != leader).collect();

@@ -60,7 +60,8 @@ fn heartbeat() -> PeerCall {
     PeerCall { group: GROUP, to: ReplicaId(1), from: ReplicaId(2), kind: APPEND, body }
 }
 
-/// The test and the replica share one thread. The calls are therefore still unanswered when the shutdown begins.
+/// The test and the replica share one thread, so the replica cannot run until the test yields. The test's calls are
+/// therefore still unanswered when it begins the shutdown.
 #[tokio::test]
 async fn calls_that_overlap_with_a_shutdown_fail_and_log_no_error() {
     let errors = LoggedErrors::default();

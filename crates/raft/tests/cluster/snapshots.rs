@@ -55,17 +55,17 @@ async fn log_is_purged_at_the_byte_limit() {
     let mut cluster = Cluster::start(3, options).await;
     let large = "x".repeat(256 << 10);
     let (leader, _) = cluster.leader().await;
-    // Kill a follower before writing, so that the other replicas keep entries for it. If every replica had the entries,
-    // a purge would keep none of them.
+    // Kill a follower before writing. When the other replicas purge their logs, they then keep some of the entries that
+    // this follower lacks. If every replica had the entries, the purge would keep none of them.
     let away = cluster.running().into_iter().find(|replica| *replica != leader).expect("two followers");
     cluster.kill(away).await;
     let mut last = 0;
     for _ in 0..40 {
         last = propose(&cluster.group(leader), &large).await.expect("the leader stays");
     }
-    // The 40 entries total 10 MiB, at 4 entries per MiB. A purge keeps 2 MiB (8 entries), plus up to 1 MiB (4 entries)
-    // because log sizes are rounded. The log grows by less than 4 MiB (16 entries) before the next purge. So 8 to 28
-    // entries remain.
+    // Between 8 and 28 entries must remain in the log. An entry has 256 KiB. A purge keeps at least 2 MiB (8 entries).
+    // It may keep 1 MiB more (4 entries), because log sizes are rounded. The log then grows by less than 4 MiB (16
+    // entries) before the next purge.
     for replica in cluster.running() {
         let purged = || cluster.group(replica).status().purged.map_or(0, |purged| last.saturating_sub(purged));
         cluster.until("a purge", || (8..=28).contains(&purged())).await;
@@ -129,8 +129,8 @@ async fn log_is_purged_at_the_byte_limit_across_restarts() {
         let engine = cluster.kill(1).await;
         cluster.open(1, engine).await;
     }
-    // The 36 entries total 9 MiB, which is over the log size limit. The replica measures its whole log after the last
-    // restart, and must purge as a result.
+    // The 36 entries total 9 MiB, which is over the log size limit. After the last restart, the replica must count the
+    // entries from before its restarts too, and so purge its log.
     cluster.until("a purge", || cluster.group(1).status().purged.is_some_and(|purged| purged > 20)).await;
 }
 
@@ -229,8 +229,9 @@ impl SentParts {
         *self.transfers_of_group.entry(call.group).or_default() += usize::from(part.sequence == 0);
     }
 
-    /// Returns the highest number of snapshot transfers that one host sent at once. A transfer counts as running only
-    /// until its last observed part, so a refused or cancelled transfer does not count as running forever.
+    /// Returns the highest number of snapshots that one host was sending at the same time. A transfer counts as running
+    /// from its first to its last observed chunk. A refused or cancelled transfer thus does not count as running
+    /// forever.
     fn peak_concurrent_transfers_per_host(&self) -> usize {
         let running_at = |sender: ReplicaId, position: usize| {
             self.spans.iter().filter(|((from, _), span)| *from == sender && span.contains(&position)).count()
@@ -254,8 +255,8 @@ async fn host_with_many_snapshots_to_send_sends_only_the_allowed_number_at_once(
         }
         let mut part = RaftSnapshotPart::decode(call.body.clone()).expect("a snapshot part");
         recorder.lock().record(&call, &part);
-        // Corrupt the last part of every transfer, so that no transfer succeeds. All groups then keep retrying and
-        // compete to send, regardless of thread scheduling.
+        // Corrupt the last part of every snapshot transfer, so that no transfer succeeds. All groups then keep
+        // retrying, so their transfers compete with each other however the threads are scheduled.
         part.checksum ^= u32::from(part.end.is_some());
         Some(PeerCall { body: part.encode_to_vec().into(), ..call })
     })));

@@ -62,7 +62,8 @@ struct Decoder<'a> {
     entry: &'a Bytes,
     /// Commands decoded so far.
     commands: Vec<Command>,
-    /// Positions in `commands` of the earlier commands whose fields a later command may reuse.
+    /// Indexes into `commands`. They identify the earlier commands from which a later command may take the fields that
+    /// its encoding omits.
     before: PreviousCommands,
     participant: Option<ParticipantName>,
     project: Option<ProjectId>,
@@ -282,7 +283,7 @@ impl Decoder<'_> {
         Ok(Operation::AckDeliveries(AckDeliveries { room: room.uid()?, queue: self.queue(queue)?, deliveries }))
     }
 
-    /// Returns the bytes of a field as a slice of the entry, without copying.
+    /// Returns the bytes of a field as a slice of the encoded log entry, without copying.
     fn shared(&self, value: Value<'_>) -> Decoded<Bytes> {
         Ok(self.entry.slice_ref(value.bytes()?))
     }

@@ -251,7 +251,8 @@ fn clocks(out: &mut Vec<u8>, field: u32, clocks: &UpdateClocks) {
     flag(out, field + 2, clocks.deletes);
 }
 
-/// Estimates the encoded size of the added clocks, assuming 32-bit Yjs client ids and small clock values.
+/// Estimates the encoded size of the clock ranges that a Yjs update adds to its document. Assumes 32-bit Yjs client ids
+/// and small clock values.
 fn estimate_added_clocks_size(clocks: &UpdateClocks) -> usize {
     clocks.added.len() * 9
 }

@@ -133,8 +133,8 @@ fn log_entry_encodes_its_feature_level() {
     }
 }
 
-/// When two commands in one log entry have equal fields, such as the session id, the entry encodes those fields only
-/// once.
+/// When two commands in one log entry have the same value in a field, such as the session id, the entry encodes that
+/// value only once.
 #[test]
 fn encoding_of_commands_that_omit_repeated_fields_is_stable() {
     let push = |clock| Command {
@@ -353,7 +353,8 @@ fn encoding_of_state_operations_is_stable() {
     assert_eq!(decode_batch(bytes_from_hex(entry)), Ok((stamp, commands)));
 }
 
-/// A replica that skipped an unknown kind of condition would apply the write without any condition.
+/// The decoder must reject an unknown field, because the field could be a new kind of condition. A replica that skipped
+/// the field would apply the write without any condition.
 #[test]
 fn write_of_a_state_entry_with_an_unknown_field_is_rejected() {
     // The log entry deletes a state entry. The operation's `write` message contains the unknown protobuf field 9.
@@ -363,8 +364,8 @@ fn write_of_a_state_entry_with_an_unknown_field_is_rejected() {
 
 #[test]
 fn update_with_an_incomplete_list_of_yjs_clocks_fails_to_decode() {
-    // Builds and decodes a log entry that holds an update of document "a". The update has `list`, a packed list of Yjs
-    // clocks, in its protobuf field number `field`.
+    // Builds and decodes a log entry that holds an update of document "a". The update's protobuf field with the number
+    // `field` contains `list`, the bytes of a packed list of Yjs clocks.
     let push_with = |field: u8, list: &[u8]| {
         let mut push = vec![0x1a, 0x01, b'a', 0x2a, 0x01, b'b', field << 3 | 2, list.len() as u8];
         push.extend_from_slice(list);

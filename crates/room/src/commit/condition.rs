@@ -68,8 +68,8 @@ fn require(holds: bool, refusal: Refusal) -> Result<(), ApplyError> {
     if holds { Ok(()) } else { Err(refusal.into()) }
 }
 
-/// Refuses the commit if one of its deliveries was not in flight, and names the first such delivery. A worker that has
-/// lost its lease therefore cannot commit.
+/// Refuses the commit if it refers to a queue delivery whose lease has ended. The refusal names the first such
+/// delivery. A worker that has lost its lease therefore cannot commit.
 pub(super) fn require_current_deliveries(results: &[DeliveryResult]) -> Result<(), Refusal> {
     (0..).zip(results).try_for_each(|(index, result)| match result {
         DeliveryResult::Done => Ok(()),

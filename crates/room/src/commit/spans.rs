@@ -11,11 +11,11 @@ use crate::keys::Keys;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
-/// Number of commit records that a room may store beyond its limit. When the room has that many extra records, one scan
-/// deletes them together.
+/// Number of commit records by which a room may exceed its limit on such records. When the room has that many extra
+/// records, one scan deletes all the extra records.
 const TRIM_STEP: u64 = 256;
 
-/// The consecutive revisions of one commit.
+/// The range of consecutive revisions that the writes of one commit received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitSpan {
     pub first: Revision,
@@ -28,7 +28,7 @@ pub(crate) struct CommitSpanRecord {
     pub first: Revision,
 }
 
-/// Summary of the stored commits of a room.
+/// Summary of the records in which a room stores the first and last revision of each commit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct SpanSummary {
     pub count: u64,
@@ -36,8 +36,8 @@ pub(crate) struct SpanSummary {
     pub trimmed_to: Revision,
 }
 
-/// Stores the first and last revision of a commit. Once the room has `TRIM_STEP` more such records than `limit`,
-/// deletes that many of the oldest.
+/// Stores a record with the first and last revision of a commit. When the room has `limit` + `TRIM_STEP` such records,
+/// deletes the oldest `TRIM_STEP` records.
 pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, limit: u64) -> Result<(), TableError> {
     let summary_key = state.keys.commit_summary_key(room);
     let mut summary: SpanSummary = load(&state.overlay, &summary_key)?.unwrap_or_default();
@@ -55,7 +55,7 @@ pub(super) fn record(state: &mut State<'_>, room: RoomUid, span: CommitSpan, lim
     Ok(())
 }
 
-/// Iterates over the stored commits whose last revision is above `revision`, oldest first.
+/// Iterates over the revision ranges of the stored commits that end after `revision`, oldest first.
 pub(crate) fn commits_ending_after_revision<'a>(
     reads: &'a (impl TableReads + ?Sized),
     keys: &Keys,

@@ -1,8 +1,8 @@
 //! Records document creations, renames and deletions by revision, so a reconnecting watcher can catch up.
 //!
-//! Only the newest [`MAX_DOCUMENT_CHANGES`] changes are kept. At that limit, recording a change also deletes the oldest
-//! change, so no cleanup timer is needed. A watcher that asks for deleted changes is told that they are no longer
-//! available.
+//! Only the newest [`MAX_DOCUMENT_CHANGES`] changes are kept. At that limit, recording a change also discards the
+//! oldest change, so no cleanup timer is needed. A watcher that asks for discarded changes is told that they are no
+//! longer available.
 
 use conclave_types::limits::MAX_DOCUMENT_CHANGES;
 use conclave_types::{DocumentNumber, DocumentPath, ParticipantName, Revision, RoomUid, SessionId, Timestamp};
@@ -81,7 +81,7 @@ impl Record for ChangeRecord {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct PathChangeSummary {
     pub count: u64,
-    /// Revision of the newest change that was trimmed, or 0 if none was.
+    /// Revision of the newest creation, rename or deletion whose record has been discarded, or 0 if none has.
     pub trimmed_to: Revision,
 }
 

@@ -1,9 +1,9 @@
 //! Deletes a document. The path is free immediately, and a new document at that path gets a new number.
 //!
 //! A document may have many versions, and a Yjs clock for every client that ever wrote to it. A timer deletes the
-//! versions and clocks in batches, one batch per `Advance` command. A separate record stores the timer's deadline, so
-//! that deleting the whole room can find and cancel the timer. Each replica removes its own copy of the document's
-//! content independently ([`crate::local::sweep`]).
+//! versions and clocks in batches, one batch each time the due timers run (an `Advance` command). A separate record
+//! stores the timer's deadline, so that the timer can be found and cancelled if the whole room is deleted. Each replica
+//! removes its own copy of the document's content independently ([`crate::local::sweep`]).
 
 use conclave_types::{DocumentNumber, DocumentPath, RoomUid, Timestamp};
 
@@ -16,8 +16,9 @@ use crate::state::{State, load};
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Effect, Outcome, TableError, TableReads, Tables};
 
-/// Maximum number of Yjs clocks and versions of one deleted document that one `Advance` command (a run of due timers)
-/// removes. An `Advance` usually may change 512 records, so a quarter of its budget remains for other timers.
+/// Maximum number of a deleted document's records (Yjs clocks and saved versions) that one `Advance` command removes.
+/// An `Advance` runs the due timers, and usually may change 512 records. This limit leaves a quarter of those for other
+/// timers.
 const STEP_KEYS: usize = 384;
 
 /// Record that marks a deleted document until all of its Yjs clocks and saved versions are removed.

@@ -6,17 +6,18 @@
 //! be a copy of that document. Client ids below [`FIRST_IDENTIFYING_CLIENT`] are ignored, because several documents may
 //! share them.
 //!
-//! The records are keyed by project and room name instead of by room id. So the records still apply after the room is
-//! deleted and recreated under the same name.
+//! The records about deleted and renamed documents are keyed by project and room name instead of by room id. So they
+//! still apply after the room is deleted and recreated under the same name.
 //!
-//! Each deletion or rename gets the next number for its room name, and writes two records:
+//! Deletions and renames of documents are numbered consecutively, with one counter per room name. Each deletion or
+//! rename writes two records:
 //!
 //! - The document's Yjs client ids, keyed by the old path.
-//! - A [`Departure`] with the time and the old path, keyed by the number. The numbers only grow, so the oldest of these
-//!   records sorts first.
+//! - A [`Departure`] with the time and the old path, keyed by that number. The numbers only grow, so the oldest
+//!   `Departure` sorts first.
 //!
-//! One [`Departures`] record per room name holds the totals, and the deadline of the timer that deletes expired
-//! records.
+//! One [`Departures`] record per room name counts these deletions and renames. It also holds the deadline of the timer
+//! that deletes their records once they expire.
 
 use conclave_types::limits::{FORMER_DOCUMENT_MS, MAX_DOCUMENTS_PER_ROOM};
 use conclave_types::{DocumentNumber, DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
@@ -28,8 +29,9 @@ use crate::room::RoomLabels;
 use crate::state::{State, load};
 use crate::{TableError, TableReads, Tables};
 
-/// Lowest Yjs client id that is assumed to occur in only one document. Yjs normally picks random 32-bit client ids. But
-/// some applications initialise all documents with the same update, which has a small fixed client id such as 0 or 1.
+/// Lowest Yjs client id that is assumed to occur in only one document, and so can identify a copy of that document. Yjs
+/// normally picks random 32-bit client ids. Lower ids are ignored, because some applications initialise all documents
+/// with the same update, which has a small fixed client id such as 0 or 1.
 pub(crate) const FIRST_IDENTIFYING_CLIENT: YjsClient = YjsClient(1_000);
 
 /// Maximum number of Yjs client ids stored for a deleted or renamed document. An editor's copy contains the ids of all
@@ -107,10 +109,10 @@ pub(crate) struct Departures {
     /// Number of the newest `Departure` record. The records are numbered in the order in which documents were deleted
     /// or renamed.
     pub last: u64,
-    /// Lower bound for the numbers of the stored [`Departure`] records. Scans begin here to skip the tombstones of
-    /// deleted records.
+    /// No stored [`Departure`] record has a number below this value. Scans begin here, to skip the RocksDB tombstones
+    /// of deleted records.
     pub from: u64,
-    /// Deadline of the timer that deletes the expired records.
+    /// Deadline of the timer that deletes the expired records of deleted and renamed documents.
     pub due: Timestamp,
 }
 
@@ -142,8 +144,8 @@ pub(crate) fn remember(
     store_yjs_client_ids_of_removed_document(state, room, path, clients)
 }
 
-/// Returns a document's Yjs client ids, in ascending order. They serve to recognise an editor's copy of the document.
-/// Omits small ids, which may occur in many documents.
+/// Returns a document's Yjs client ids, in ascending order. After the document is deleted or renamed, these ids
+/// identify an editor's old copy of it. Omits small ids, which may occur in many documents.
 pub(crate) fn clients(
     state: &State<'_>,
     room: RoomUid,
@@ -164,8 +166,9 @@ pub(crate) fn store_yjs_client_ids_of_removed_document(
         return Ok(());
     }
     let labels: Option<RoomLabels> = load(&state.overlay, &state.keys.room_labels_key(room))?;
-    // The labels record holds the project and room name. At an older feature level, the cleanup of a deleted room
-    // removes the labels record before the documents. So the record is missing if the cleanup began at the older level.
+    // The labels record holds the project and room name, which are needed below. The record is missing if the cleanup
+    // of this deleted room began at an older feature level, at which the labels are removed before the documents. In
+    // that case, record nothing.
     let Some(RoomLabels { project, name, .. }) = labels else { return Ok(()) };
     let (names, time) = (Keys::room_name_key_prefix(room.slot, &project, &name), state.clock());
     let known: Option<Departures> = load(&state.overlay, &state.keys.departures(&names))?;
@@ -188,7 +191,8 @@ pub(crate) fn store_yjs_client_ids_of_removed_document(
     Ok(())
 }
 
-/// Forgets the oldest deleted or renamed document of a path if the per-path limit is reached.
+/// The room remembers a limited number of documents that were deleted or renamed from each path. If `path` has reached
+/// that limit, forgets the oldest of them.
 fn forget_oldest_removed_document_if_path_at_limit(
     state: &mut State<'_>,
     names: &[u8],
@@ -230,7 +234,8 @@ fn forget(state: &mut State<'_>, names: &[u8], number: u64, path: &DocumentPath,
     }
 }
 
-/// Deletes expired records of deleted or renamed documents, as many as the budget allows.
+/// Deletes the expired records that remember deleted or renamed documents. Deletes only as many records as `budget`
+/// allows.
 pub(crate) fn expire_removed_document_records(
     state: &mut State<'_>,
     deadline: Timestamp,
@@ -249,8 +254,9 @@ pub(crate) fn expire_removed_document_records(
     for (key, value) in oldest {
         let (number, departure) = (Keys::parse_trailing_number(&key)?, Departure::decode(value)?);
         if departure.removal_record_expiry_time() > clock || budget.left() == 0 {
-            // If this record has already expired, the work budget is used up. Use the current time as the new deadline,
-            // so that other due timers run first.
+            // Set the timer for this record's expiry. If the record has already expired, the loop stops only because
+            // the work budget is used up. In that case set the timer to the current time, so that other due timers run
+            // first.
             departures.due = departure.removal_record_expiry_time().max(clock);
             state.schedule(departures.due, &Due::Former(names));
             state.overlay.put(summary, departures.encode());

@@ -38,8 +38,8 @@ impl Apply for PushUpdate {
     }
 
     fn payload_bytes(&self) -> usize {
-        // Count eight bytes per number: (client, from, to) for an added range, and (client, clock) for a required
-        // clock.
+        // Each number counts as eight bytes. An added range has three numbers (client, from, to), and a required clock
+        // has two (client, clock).
         let clocks = self.clocks.added.len() * 24 + self.clocks.required.len() * 16;
         self.path.as_bytes().len() + self.update.len() + clocks
     }
@@ -53,7 +53,7 @@ impl Apply for PushUpdate {
         let (room, number) = (self.room, document.number);
         match self.clocks.fit(|client| state.document_clock(room, number, client))? {
             Fit::Gap => Err(Refusal::NeedSync.into()),
-            // An empty update with `create` still creates the document.
+            // The update adds nothing, but `create` is set and the document is new, so store the empty document.
             Fit::Known if document.is_new => Ok(Outcome::Pushed { revision: document.store(state)? }),
             Fit::Known => Ok(Outcome::Pushed { revision: document.header.revision }),
             Fit::New => Ok(self.append(state, document)?),

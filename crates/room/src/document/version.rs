@@ -5,8 +5,8 @@
 //! creating a version adds almost nothing to the Raft log, regardless of the document's size.
 //!
 //! Users create versions with labels. The leader also creates automatic versions while a document is edited. Most
-//! automatic versions are deleted as they age ([`thin`]). The versions of a deleted document are removed together with
-//! the document's Yjs clocks.
+//! automatic versions are deleted as they age ([`thin`]). When a document is deleted, the cleanup that removes its
+//! stored Yjs clocks also removes its versions.
 
 pub(crate) mod create;
 pub(crate) mod delete;
@@ -19,21 +19,21 @@ use crate::codec::{Reader, Record, Writer};
 use crate::keys::Keys;
 use crate::{TableError, TableReads};
 
-/// Stored metadata of a document version. The revision is part of the key.
+/// Stored metadata of a document version. The version's revision is stored in the record's key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VersionRecord {
     pub create_time: Timestamp,
     /// Time of the document's last change before this version.
     pub change_time: Timestamp,
-    /// `None` if the host created the version automatically.
+    /// The participant that created the version, or `None` if the host created it automatically.
     pub author: Option<ParticipantName>,
     pub label: String,
     /// True if the host created the version. Old automatic versions may be deleted.
     pub automatic: bool,
-    /// Size of the leader's copy of the document when the version was created.
+    /// Size of the document in bytes, as stored on the leader when the version was created.
     pub bytes: u64,
-    /// Number of updates that the document had at this version. If the document still has this number of updates, its
-    /// content has not changed since this version.
+    /// Number of updates that the document had received when this version was saved. If the document's current count is
+    /// the same, its content has not changed since.
     pub updates: u64,
 }
 

@@ -1,10 +1,10 @@
-//! Records the newest changes to a room's key-value entries. Watchers and history requests read the records. So does
-//! the write condition that nothing under a key prefix has changed.
+//! Records the newest changes to a room's key-value entries. The records serve watchers and history requests. They are
+//! also used to check the write condition that nothing under a key prefix has changed.
 //!
 //! Change records are keyed by revision, so a search for one key prefix must read all records in a revision range. To
-//! keep the records small, an entry larger than [`MAX_INLINE_BYTES`] is stored under a second key and read only on
-//! demand. A write deletes the oldest records once the room's limits are exceeded. Invariant: every change after the
-//! revision `StateHeader::last_trimmed_revision` is stored.
+//! keep the records small, an entry larger than [`MAX_INLINE_BYTES`] is stored outside its change record, and is read
+//! only when needed. Once the records exceed the room's limits, a write deletes the oldest of them. Invariant: every
+//! change after the revision `StateHeader::last_trimmed_revision` is stored.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};
@@ -17,10 +17,10 @@ use crate::{Change, ChangeKind, Effect, TableError, TableReads, Tables};
 
 /// Maximum encoded size of an entry that is stored inside its change record.
 const MAX_INLINE_BYTES: usize = 512;
-/// Maximum number of old change records that are deleted during one write.
+/// Maximum number of old records that one write deletes from the history of entry changes.
 const TRIM_STEP: u64 = 1_024;
-/// A room may exceed its limits on change records by 1/128 before trimming starts. One scan then deletes many records,
-/// instead of one record on every write.
+/// A room may exceed its limits on change records by 1/128 before the oldest records are deleted. This slack lets one
+/// scan delete many records, where otherwise every write would have to delete one.
 const SLACK_DIVISOR: u64 = 128;
 
 /// A change of one entry.
@@ -66,8 +66,8 @@ impl ChangeRecord {
         self.key.as_bytes().len() as u64 + entry_bytes
     }
 
-    /// Returns the change, including the written entry if the change was a write. `revision` is the revision of this
-    /// record.
+    /// Returns the change that this record describes. For a write, the result includes the written entry. `revision` is
+    /// the revision under which this record is stored.
     pub fn load_change(
         &self,
         reads: &(impl TableReads + ?Sized),
@@ -118,8 +118,8 @@ pub(super) fn record(
 
     let ChangeRecord { key, time, participant, .. } = record;
     let kind = ChangeKind::EntryChanged { key, change };
-    // Watchers are not notified of changes that name their own session. Leave `session` empty, so that the writer's own
-    // watches also receive this change, in order with other writers' changes.
+    // If a change names a session, the host does not send the change to that session. Leave `session` empty, so that
+    // the writer's own watches also receive this change, in order with other writers' changes.
     state.emit(Effect::Changed(Change {
         room,
         revision,

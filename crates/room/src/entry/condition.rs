@@ -14,11 +14,11 @@ pub enum EntryCondition {
     Present,
     /// The entry exists, and its last write has this revision.
     Revision(Revision),
-    /// No entry under `prefix` was written, was deleted or has expired after revision `since`.
+    /// No entry under `prefix` has been written, been deleted or expired after revision `since`.
     ///
     /// To check the condition, each replica reads all stored changes after `since`. To keep that read short, the leader
-    /// checks the older changes before proposing the write. The leader then sets `since` to the last revision that it
-    /// checked.
+    /// itself checks the changes that exist before it proposes the write. The leader then raises `since` to the last
+    /// revision that it checked.
     Unchanged {
         prefix: KeyPrefix,
         since: Revision,

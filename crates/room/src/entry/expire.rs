@@ -50,8 +50,8 @@ pub(crate) fn remove_expired_entries(
     let timer = timer.ok_or_else(|| damaged("due index", "the entries of a room are due at another time"))?;
     let clock = state.clock();
     let mut next = None;
-    // Read one key beyond the step's limit, to learn when the timer must fire next. Stop early at the first key that
-    // has not expired.
+    // Read one key more than the `STEP_ENTRIES` entries that one step may expire. The extra key shows when the timer
+    // must fire next. Stop early at the first key that has not expired.
     let mut expiring = Vec::new();
     for indexed in scan_expiry_index_from(&state.overlay, &state.keys, room, timer.earliest).take(STEP_ENTRIES + 1) {
         let (expire_time, key) = indexed?;
@@ -62,7 +62,8 @@ pub(crate) fn remove_expired_entries(
     }
     for (removed, (expire_time, key)) in expiring.into_iter().enumerate() {
         if expire_time > clock || removed == STEP_ENTRIES || budget.left() == 0 {
-            // If expired entries remain, use the current time as the deadline, so that other due timers run first.
+            // If expired entries remain, set the timer to the current time rather than to their earlier expiry time.
+            // Timers run in deadline order, so other overdue timers then run first.
             next = Some(ExpiryTimer { earliest: expire_time, deadline: expire_time.max(clock) });
             break;
         }
@@ -71,8 +72,9 @@ pub(crate) fn remove_expired_entries(
         budget.charge_one_item(entry.value.len());
         let changes_before = state.state_header(room)?.changes;
         remove(state, room, &key, &entry, EntryChange::Expired)?;
-        // Each removal adds a record to the room's history of changes, which may push many old records out, especially
-        // after the history's limit was lowered. Count those deletions against the budget.
+        // Each removal adds a record to the room's history of changes. If the history is then over its limit, its
+        // oldest records are deleted. After the limit was lowered these may be many, so charge them to the command's
+        // work budget.
         budget.spend(changes_before.saturating_sub(state.state_header(room)?.changes) as usize);
     }
     budget.spend(1);
@@ -82,8 +84,8 @@ pub(crate) fn remove_expired_entries(
     Ok(())
 }
 
-/// True if an entry whose key starts with `prefix` has expired but is still stored. The function checks at most
-/// [`MAX_COMPARED_ENTRIES`] expired entries. If the room has more expired entries than that, the function returns true.
+/// True if an entry whose key starts with `prefix` has expired but is still stored. Also true, whatever the keys, if
+/// the room stores more than [`MAX_COMPARED_ENTRIES`] expired entries, because the function checks no more than that.
 pub(crate) fn may_have_expired_under(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,

@@ -37,11 +37,12 @@ pub struct StateHeader {
     pub entries: u64,
     /// Total size of the stored entries' keys, values and headers.
     pub bytes: u64,
-    /// Number of stored changes.
+    /// Number of changes to entries that are stored in the room's change history.
     pub changes: u64,
     /// Total size of the stored changes, including their values.
     pub change_bytes: u64,
-    /// Revision of the newest change that was deleted, or 0 if none was. All later changes are stored.
+    /// Revision of the newest record that was dropped from the room's change history, or 0 if none was. All later
+    /// changes are stored.
     pub trimmed_to: Revision,
     pub limits: StateLimits,
     /// Timer that deletes expired entries. The timer is set while any entry has a time to live, and may stay set after
@@ -52,7 +53,8 @@ pub struct StateHeader {
 /// The timer that removes a room's expired entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ExpiryTimer {
-    /// No stored entry expires before this time. Scans of the expiry index start here, to skip RocksDB's tombstones.
+    /// No stored entry expires before this time. Scans of the expiry index start here, to skip the RocksDB tombstones
+    /// of index keys that were already removed.
     pub earliest: Timestamp,
     /// Time at which the timer fires. Normally equals `earliest`. The deadline is later if the last run of the timer
     /// could not remove all expired entries.

@@ -1,4 +1,5 @@
-//! Performs the steps that put, add and delete share: find the entry, check the condition, and store or remove it.
+//! Performs the steps that put, add and delete share: find the entry, check the write's condition, and store or remove
+//! the entry.
 
 use bytes::Bytes;
 use conclave_types::{EntryKey, ParticipantName, Revision, RoomUid, Timestamp};
@@ -19,7 +20,7 @@ pub struct EntryWrite {
     pub key: EntryKey,
     pub writer: ParticipantName,
     pub condition: Option<EntryCondition>,
-    /// True to put the replaced or deleted entry into the outcome.
+    /// True if the write's outcome must include the entry that the write replaced or deleted.
     pub return_previous: bool,
 }
 

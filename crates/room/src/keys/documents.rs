@@ -1,4 +1,4 @@
-//! Builds the keys of the document data that is identical on all replicas.
+//! Builds the storage keys for the replicated part of a document's data, which is identical on all replicas.
 
 use std::ops::Range;
 
@@ -29,14 +29,14 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of the records of documents that were deleted at `path` or renamed away from it. The range
-    /// starts at the record with number `from`.
+    /// Returns the key range for documents that used to be at `path`. The range has a numbered record for each document
+    /// that was deleted there or renamed to another path. It starts at record number `from`.
     pub fn former_documents_key_range(&self, names: &[u8], path: &DocumentPath, from: u64) -> Range<Vec<u8>> {
         self.former_document_key(names, path, from)..key_after(self.former_document_key(names, path, u64::MAX))
     }
 
-    /// Returns the key of the record that counts a room's deleted or renamed documents. `names` is the encoded project
-    /// and room name.
+    /// Returns the key of the record that counts a room's deleted or renamed documents. `names` holds the project's
+    /// name and the room's name, encoded together.
     pub fn departures(&self, names: &[u8]) -> Vec<u8> {
         let mut key = self.class(CLASS_DEPARTURE, names.len() + 8);
         key.extend_from_slice(names);
@@ -64,7 +64,7 @@ impl Keys {
         self.room_key_range_with_tag(room, Tag::DocumentDirectory)
     }
 
-    /// Parses the path from a key of [`Self::document_directory_key_range`].
+    /// Parses the document path from a storage key in the range [`Self::document_directory_key_range`].
     pub fn parse_document_path(&self, key: &[u8]) -> Result<DocumentPath, TableError> {
         parse_trailing_name(self, key)?.ok_or_else(|| damaged("document directory", "key"))
     }

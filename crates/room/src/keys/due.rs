@@ -6,7 +6,7 @@ use super::{CLASS_DUE, Keys, QueueNumber, take};
 use crate::TableError;
 use crate::codec::damaged;
 
-/// Work to do when a timer fires. The number of each kind is stored on disk.
+/// Work to do when a timer fires. Each variant is stored on disk as a numeric code.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Due {
     /// One of a queue's timers fires.
@@ -21,8 +21,8 @@ pub(crate) enum Due {
     Entries(RoomUid),
     /// The Yjs clocks and versions of a deleted document have to be removed.
     Dropped(RoomUid, DocumentNumber),
-    /// A request id, stored to detect retries, has expired. The bytes are the request's storage key without the prefix
-    /// that all request keys share.
+    /// Timer for the expiry of a request id that is stored to detect retries. The bytes are the request's storage key
+    /// without the prefix that all request keys share.
     Request(Vec<u8>),
     /// Records of deleted or renamed documents may have expired. The bytes are the project and room name, encoded as in
     /// the keys of those records.
@@ -32,15 +32,15 @@ pub(crate) enum Due {
 /// The kinds of timer that a queue has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum QueueTimer {
-    /// Leases may have expired.
+    /// Timer that checks for expired leases.
     Leases,
     /// Records of acknowledgements may have expired.
     Acked,
-    /// Delayed items may have become ready.
+    /// The delay of some items may have ended, which makes them ready for delivery.
     Delayed,
-    /// The time to live of items may have ended.
+    /// Some items may have reached the end of their time to live.
     Expiry,
-    /// Message ids may have left the deduplication window.
+    /// Message ids that the queue remembers to detect duplicate sends may have expired.
     Deduplication,
 }
 

@@ -71,13 +71,13 @@ impl Keys {
         self.key_with_revision(room, Tag::EntryChange, revision)
     }
 
-    /// Returns the range of the changes with revisions above `after`.
+    /// Returns the key range of the room's recorded entry changes with revisions above `after`.
     pub fn entry_changes_key_range(&self, room: RoomUid, after: Revision) -> Range<Vec<u8>> {
         key_after(self.entry_change(room, after))..self.room_key_range_with_tag(room, Tag::EntryChange).end
     }
 
-    /// Returns the key under which a change stores the written entry, if the entry is too large to store inside the
-    /// change record.
+    /// Returns the storage key for the key-value entry that was written at `revision`. The change history uses this key
+    /// if the entry is too large to fit inside the change record.
     pub fn key_of_large_changed_entry(&self, room: RoomUid, revision: Revision) -> Vec<u8> {
         self.key_with_revision(room, Tag::ChangedEntry, revision)
     }

@@ -1,4 +1,4 @@
-//! Builds the keys of replica-local document data.
+//! Builds the keys of the document data that may differ between replicas: stored updates and the results of compaction.
 
 use std::ops::Range;
 
@@ -79,16 +79,15 @@ impl Keys {
         key
     }
 
-    /// Returns the key range of all chunks of one archive of old document versions. `upto` is the revision of the
-    /// document compaction that wrote the archive.
+    /// Returns the key range of one archive, which holds the data of old document versions and is stored in chunks.
+    /// `upto` is the revision of the document compaction that wrote the archive.
     pub fn past(&self, room: RoomUid, document: DocumentNumber, upto: Revision) -> Range<Vec<u8>> {
         self.archive_chunk_key(room, document, upto, 0)
             ..key_after(self.archive_chunk_key(room, document, upto, u32::MAX))
     }
 
-    /// Returns the key range of the archives that hold the data of old document versions, oldest first. An archive is
-    /// keyed by the revision up to which the document was compacted. The range includes only archives whose revision is
-    /// above `revision`.
+    /// Returns the key range of a document's archives above `revision`, oldest first. An archive holds the data of old
+    /// document versions. Its key contains the revision up to which the document was compacted.
     pub fn archive_range_after_revision(
         &self,
         room: RoomUid,

@@ -59,7 +59,7 @@ impl Keys {
         self.item_key_with_tag(room, Tag::InFlightRecord, queue, item)
     }
 
-    /// Returns the key that records the acknowledgements for one block of item numbers.
+    /// Returns the key of the record that holds the acknowledgements for one block of consecutive item numbers.
     pub fn acked(&self, room: RoomUid, queue: QueueNumber, block: u64) -> Vec<u8> {
         self.item_key_with_tag(room, Tag::Acked, queue, block)
     }

@@ -1,4 +1,4 @@
-//! Builds the storage keys of the records of room keys, which are credentials for one room.
+//! Builds the RocksDB keys under which room keys are stored. A room key is a credential for one room.
 
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ impl Keys {
         [&self.room(room, Tag::RoomKey, 0)[..], &number.0.to_be_bytes()].concat()
     }
 
-    /// Returns the range of the room keys with numbers above `after`.
+    /// Returns the range of storage keys that holds the room's credentials (room keys) with numbers above `after`.
     pub fn room_keys_after(&self, room: RoomUid, after: RoomKeyNumber) -> Range<Vec<u8>> {
         key_after(self.room_key(room, after))..self.room_key_range_with_tag(room, Tag::RoomKey).end
     }

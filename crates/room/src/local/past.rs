@@ -7,15 +7,15 @@
 //! ```
 //!
 //! A document compaction merges a document's updates into one update, the base. Reading a version needs the last base
-//! before the version, and the updates from that base up to the version. The next compaction would delete both. So the
-//! compaction copies the old base and the updates into an archive ([`VersionArchive`]).
+//! before the version, and the updates from that base up to the version. The next compaction replaces that base and
+//! deletes those updates. So it first copies them into an archive ([`VersionArchive`]).
 //!
-//! All versions between the old and the new base share one archive. If no version lies between the two bases, the
-//! compaction writes no archive. Storage therefore grows with the amount of editing, not with the number of versions.
-//! Archiving only copies bytes and never parses a document.
+//! One archive serves all document versions whose revisions lie between two consecutive compactions. If there is no
+//! such version, the compaction writes no archive. Storage therefore grows with the amount of editing, not with the
+//! number of versions. Archiving only copies bytes and never parses a document.
 //!
-//! Invariant: to read a version that is older than the current base, use the first archive whose revision is higher
-//! than the version's revision.
+//! Each archive is keyed by the revision of the compaction that wrote it. Invariant: if a version is older than the
+//! current base, its data is in the first archive whose revision is higher than the version's revision.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{DocumentNumber, Revision, RoomUid};
@@ -63,8 +63,9 @@ impl Record for VersionArchive {
     }
 }
 
-/// Returns the writes that keep document versions readable after a compaction up to revision `upto`. The writes archive
-/// the data of all versions created between the previous compaction and `upto`.
+/// Returns the writes that keep the document's saved versions readable after a compaction up to revision `upto`. For
+/// the versions saved since the previous compaction, the writes copy the old compacted state and the needed updates
+/// into an archive.
 pub(super) fn keep(
     reads: &dyn TableReads,
     keys: &Keys,
@@ -114,8 +115,8 @@ pub(crate) fn past(
     VersionArchive::decode(bytes.freeze())
 }
 
-/// Appends deletions to `writes` for the archives that no document version needs. Stops when `writes` has `limit`
-/// entries. Returns true if all archives of the document were checked.
+/// Appends deletions to `writes` for the archives (copies of pre-compaction data) that no saved document version needs
+/// any more. Stops when `writes` has `limit` entries. Returns true if all archives of the document were checked.
 pub(super) fn sweep(
     reads: &dyn TableReads,
     keys: &Keys,

@@ -13,16 +13,16 @@ use crate::state::load;
 use crate::{TableError, TableReads, Writes};
 
 /// Returns the writes that store `base` as the document's new compacted state. `base` is the merge of all updates up to
-/// revision `upto`. The writes delete the updates that the previous compaction merged. The updates that this compaction
-/// merged stay stored until the next compaction. Data that a document version needs stays stored as long as the version
+/// revision `upto`. The merged updates are not deleted until the next compaction, so these writes delete only the
+/// updates of the previous one. Data that a saved version of the document needs stays stored as long as the version
 /// exists.
 ///
-/// `expected` is the document's [`DocumentCompactionState`] from the time when the caller computed `base`. Returns `None` in these
-/// cases:
+/// `expected` is the [`DocumentCompactionState`] that the document had when the caller computed `base`. Returns `None`
+/// in these cases:
 ///
 /// - The document was deleted.
 /// - Another compaction finished first.
-/// - `upto` is not between the revision of the previous compaction and the document's revision.
+/// - `upto` is lower than the revision of the previous compaction, or higher than the document's revision.
 pub fn store_compacted_document(
     reads: &dyn TableReads,
     group: GroupId,
@@ -71,7 +71,7 @@ pub fn store_compacted_document(
     Ok(Some(writes.into_iter().collect()))
 }
 
-/// Returns the number and total size of the updates after a revision.
+/// Returns the number and total size of a document's stored updates after the revision `after`.
 fn count_updates_after(
     reads: &dyn TableReads,
     keys: &Keys,

@@ -1,4 +1,5 @@
-//! Removes the replica-local data of deleted documents, deleted versions and rooms that are being deleted.
+//! Removes the data that a replica keeps locally (outside the replicated state) for deleted documents, deleted versions
+//! and rooms that are being deleted.
 //!
 //! The sweep scans all local document data and checks whether its document or version still exists. The sweep needs no
 //! list of pending deletions. So the sweep also works on a replica that was offline during a deletion, or that crashed
@@ -10,7 +11,7 @@ use super::past;
 use crate::keys::Keys;
 use crate::{TableError, TableReads, Writes, read};
 
-/// Position at which the next sweep step continues.
+/// Position at which the scan for unneeded document data (the sweep) continues in its next step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SweepCursor {
     room: RoomUid,

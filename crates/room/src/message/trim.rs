@@ -1,8 +1,8 @@
 //! Deletes the messages that exceed the room's retention limits, oldest first, in steps of limited size.
 //!
-//! If a step leaves messages to delete, the next step runs after the other timers that are already due. Watchers are
-//! not notified of deleted messages, so trimming does not increase the room's revision. The log's `trimmed_to` field
-//! tells a reader up to which revision the messages are deleted.
+//! If messages remain to be deleted after a step, the next step runs after the other timers that are already due.
+//! Deleting messages produces no event for watchers, so it does not increase the room's revision. The message log's
+//! `trimmed_to` field tells a reader up to which revision the messages are deleted.
 
 use conclave_types::{RoomUid, Timestamp};
 
@@ -13,10 +13,10 @@ use crate::keys::Keys;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Maximum number of messages that one `Advance` command (a run of due timers) deletes in one room. The value equals
-/// the usual limit on the number of records that such a command may change.
+/// Maximum number of messages that one `Advance` command deletes in one room. `Advance` is the command that runs due
+/// timers. The value equals the usual limit on the number of records that it may change.
 const STEP_MESSAGES: usize = 512;
-/// Maximum bytes of messages that one step reads.
+/// Maximum bytes of messages that one `Advance` command reads to trim one room's message log.
 const STEP_BYTES: usize = 4 << 20;
 
 pub(crate) fn trim(

@@ -81,7 +81,7 @@ impl Held {
         }
     }
 
-    /// Returns the size of the item as it was sent.
+    /// Returns the size in bytes that the item had when it was sent to the queue.
     pub fn bytes(&self) -> usize {
         match self {
             Held::Alone(in_flight) => in_flight.bytes as usize,
@@ -96,7 +96,8 @@ impl Held {
         }
     }
 
-    /// Returns the duration of the lease, or 0 if it was taken at feature level 1.
+    /// Returns the duration of the lease. Returns 0 if the lease was taken while the cluster was at feature level 1,
+    /// which does not store the duration.
     pub fn lease_ms(&self) -> u64 {
         match self {
             Held::Alone(in_flight) => in_flight.lease_ms,
@@ -190,9 +191,9 @@ fn check_delivery(state: &mut State<'_>, queue: &Queue, delivery: DeliveryId) ->
 
 /// Returns the lease of an item, if any. Checks three places, the likeliest first:
 ///
-/// - The cache of in-flight records.
-/// - The record that the item may share with other items (its pack).
-/// - The item's own in-flight record in storage.
+/// - The cached records of in-flight (leased) items.
+/// - The item's pack: a record that the item may share with other items.
+/// - The stored record of this item's own lease.
 fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>, TableError> {
     let (room, number) = (queue.room, queue.number);
     if let Some(in_flight) = state.cached_in_flight(room, number, item) {
@@ -205,7 +206,8 @@ fn held(state: &mut State<'_>, queue: &Queue, item: u64) -> Result<Option<Held>,
 }
 
 impl Queue {
-    /// Returns the delivery history of an item that is waiting in this queue, or `None` if there is no such item.
+    /// Returns the delivery history of an item that waits for its next delivery in this queue, or `None` if there is no
+    /// such item.
     fn history_of_waiting_item(
         &self,
         state: &mut State<'_>,

@@ -16,7 +16,8 @@ use crate::state::State;
 /// Number of consecutive item numbers that one acknowledgement record (a block) covers.
 const BLOCK_ITEMS: u64 = 128;
 
-/// Returns the number of the block that contains an item.
+/// Returns the number of the ack record that covers `item`. Each record covers a block of `BLOCK_ITEMS` consecutive
+/// items.
 pub(crate) fn ack_block_number_of_item(item: u64) -> u64 {
     item / BLOCK_ITEMS
 }
@@ -53,8 +54,8 @@ impl AckedBlock {
         (place < run.end()).then_some(run.attempt)
     }
 
-    /// Records the acknowledgement of an item of this block. If the item is already recorded, its stored attempt number
-    /// is unchanged.
+    /// Records the acknowledgement of an item whose number lies in this block's range. If the item is already recorded,
+    /// it keeps the attempt number that was recorded first.
     pub fn add(&mut self, item: u64, attempt: u32, time: Timestamp) {
         self.time = self.time.max(time);
         if self.acked_attempt_of_item(item).is_some() {

@@ -4,8 +4,8 @@
 //! leased item numbers. When the consumer's stream starts, resumes or disconnects, the queue scans only those ranges to
 //! find the consumer's leases. So the cost of the scan does not grow with the leases of other consumers.
 //!
-//! Records written at cluster feature level 1 have no ranges. After the feature level is raised, the first access to
-//! such a record adds ranges to all consumer records of the queue.
+//! Records that were written while the cluster was at feature level 1 have no ranges. Once the level is raised, the
+//! first access to such a record adds the ranges to all consumer records of the queue.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,14 +24,16 @@ use crate::{Effect, TableError, Tables};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerRecord {
     pub leased: u64,
-    /// Time of the consumer's last receive call. The fields after this one are empty at feature level 1.
+    /// Time of the consumer's last receive call. The remaining fields of this struct stay empty while the cluster is at
+    /// feature level 1.
     pub last_lease: Timestamp,
     /// Deadlines and durations of the consumer's most recently expired leases.
     pub losses: RecentLeaseDeadlines,
-    /// Number of an item that is [suspected](super::suspects) of crashing a consumer and that this consumer leased in a
-    /// unary receive call. `None` if the consumer holds no such item.
+    /// Number of the suspect that this consumer has leased in a unary receive call, if any. A suspect is an item that
+    /// is [suspected](super::suspects) of crashing a consumer.
     pub suspect: Option<u64>,
-    /// Ranges that cover the numbers of the leased items. Empty if the leases were taken at feature level 1.
+    /// Ranges that cover the numbers of the consumer's leased items. Empty if the leases were taken while the cluster
+    /// was at feature level 1, which does not record these ranges.
     pub items: ItemRanges,
 }
 
@@ -47,9 +49,9 @@ impl ConsumerRecord {
     }
 
     /// True if this consumer, which already holds leases, may receive an item that is suspected of crashing a consumer.
-    /// A stream may not. A unary receive call may, unless another call of this consumer already holds a suspected item.
-    /// The rule for unary calls is looser because the calls can come from different workers that share the consumer
-    /// name.
+    /// Always false for a streaming consumer. True for a unary receive call, unless the consumer already holds a
+    /// suspected item. The rule for unary calls is looser because the calls can come from different workers that share
+    /// the consumer name.
     pub fn may_receive_suspect(&self, is_stream: bool) -> bool {
         !is_stream && self.suspect.is_none()
     }
@@ -93,8 +95,9 @@ impl Queue {
         state.overlay.put(state.keys.consumer(self.room, self.number, consumer), record.encode());
     }
 
-    /// Reads a consumer's record, like [`Self::consumer`]. A record written at feature level 1 lacks the ranges of
-    /// leased item numbers. From feature level 2 on, this function first adds the missing ranges.
+    /// Reads a consumer's record, like [`Self::consumer`]. A record written at feature level 1 lacks the ranges of the
+    /// item numbers that the consumer has leased. If the cluster is now at feature level 2 or higher, this function
+    /// adds the missing ranges before it returns the record.
     fn consumer_with_lease_ranges(
         &self,
         state: &mut State<'_>,
@@ -108,7 +111,7 @@ impl Queue {
         self.consumer(state, consumer)
     }
 
-    /// Writes the ranges of leased item numbers into the records of all consumers.
+    /// Stores in each consumer's record the numbers of the items that the consumer has leased, as ranges.
     fn add_lease_ranges_to_consumers(&self, state: &mut State<'_>) -> Result<(), TableError> {
         let mut consumers: BTreeMap<String, ItemRanges> = BTreeMap::new();
         for (item, _, held) in self.leased_items_with_deadlines(state)? {
@@ -132,8 +135,8 @@ impl Queue {
         let Some(record) = self.consumer_with_lease_ranges(state, consumer)? else { return Ok(Vec::new()) };
         let mut leases = Vec::new();
         for items in record.ranges(&self.header) {
-            // Several items can share one record (a pack), which is keyed by its first item number. The pack that holds
-            // the first item of this range may start before the range.
+            // Several items can share one record (a pack), which is keyed by the number of its first item. The range
+            // `items` may begin in the middle of a pack, so start the scan at that pack's first item.
             let first = state.packed(self.room, self.number, items.start)?.map_or(items.start, |packed| packed.first);
             let found = self.leases_in_item_range(state, items, first)?.into_iter();
             leases.extend(found.filter(|(_, _, held)| held.consumer() == consumer).map(|(item, _, held)| (item, held)));
@@ -141,8 +144,9 @@ impl Queue {
         Ok(leases)
     }
 
-    /// Adds newly leased items to their consumer's record. The caller has already stored the leases. `suspect` is the
-    /// number of an item that is suspected of crashing a consumer, if a unary receive call just leased that item.
+    /// Adds newly leased items to their consumer's record. The caller has already stored the leases. `suspect` is set
+    /// if a unary receive call has just leased an item that is suspected of crashing a consumer. It holds that item's
+    /// number.
     pub fn add_consumer_leases(
         &mut self,
         state: &mut State<'_>,

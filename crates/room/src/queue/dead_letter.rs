@@ -54,7 +54,8 @@ impl Queue {
         dead_letters.store_at_revision(state, revision)
     }
 
-    /// Returns the dead-letter queue for this item, or `None` if the item cannot be dead-lettered.
+    /// Returns the dead-letter queue for this item, and creates that queue if needed. Returns `None` if the item is
+    /// already a dead letter, or if this queue is its own dead-letter queue.
     pub fn dead_letter_queue_for(&self, state: &mut State<'_>, item: &Item) -> Result<Option<Queue>, TableError> {
         let name = dead_letter_name(&self.header)?;
         if item.dead.is_some() || name == self.header.name {

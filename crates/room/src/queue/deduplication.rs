@@ -29,8 +29,8 @@ impl Queue {
         let forget_at = state.clock().plus_ms(window);
         let key = state.keys.message_id_key(self.room, self.number, message);
         if let Some(MessageIdRecord { forget_at, .. }) = load(&state.overlay, &key)? {
-            // This message id was used before, and its old record has expired but is still stored. Delete the old
-            // expiry key.
+            // This message id was used before, and its old record has expired but is still stored. Delete that record's
+            // key from the expiry index.
             state.overlay.delete(state.keys.message_id_expiry_key(self.room, self.number, forget_at, message));
         }
         state.overlay.put(key, MessageIdRecord { item, forget_at }.encode());
@@ -44,9 +44,9 @@ impl Queue {
     /// Deletes the stored message ids of the given items, so that senders can reuse the ids. `items` groups the item
     /// numbers by send time.
     ///
-    /// The function looks up each id by its expiry time, which it computes as the send time plus the current
-    /// deduplication window. If the window was changed after the send, the computed time is wrong and the id stays
-    /// stored.
+    /// The function looks up each message id by its expiry time. It computes that time as the send time plus the
+    /// queue's current deduplication window. If the window was changed after the send, the lookup misses and the id is
+    /// not deleted.
     pub fn delete_message_ids_of_items(
         &mut self,
         state: &mut State<'_>,

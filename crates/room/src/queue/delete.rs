@@ -1,8 +1,8 @@
 //! Deletes an empty queue. A new queue can use the name immediately.
 //!
-//! The deleted queue's records of acknowledgements and message ids expire as usual. The queue's header record is
-//! removed after the last of those records has expired. While the header record exists, watchers that reconnect to the
-//! room are notified of the deletion.
+//! The deleted queue's records of acknowledgements and message ids expire as usual. The queue's header record stays
+//! until the last of those records has expired. Until then, a watcher that reconnects to the room is still told of the
+//! deletion.
 //!
 //! Invariants:
 //!
@@ -54,24 +54,26 @@ impl Apply for DeleteQueue {
             queue.cancel_timer(state, timer);
         }
         // A deleted queue's header record is removed when the queue has no timers left. Set a timer to keep the record
-        // for at least `ACK_RETENTION_MS`.
+        // for at least `ACK_RETENTION_MS`, so that watchers that reconnect still learn of the deletion.
         queue.watch(state, QueueTimer::Expiry, state.clock().plus_ms(ACK_RETENTION_MS));
         state.emit(Effect::QueueDeleted { room, queue: name.clone() });
         Ok(Outcome::QueueDeleted { revision: queue.store(state)? })
     }
 }
 
-/// Makes the automatically created dead-letter queue of a deleted queue count towards the room's queue limit. Without
-/// this rule, a client could bypass the limit by creating and deleting queues, each leaving a dead-letter queue behind.
-/// Returns true if the deleted queue had an uncounted dead-letter queue.
+/// Called when the queue `name` is deleted. Its automatically created dead-letter queue stays, and from now on counts
+/// towards the room's limit on the number of queues. Otherwise a client could bypass the limit by creating and deleting
+/// queues, each leaving a dead-letter queue behind. Returns true if such a dead-letter queue exists and did not count
+/// before.
 fn count_dead_letter_queue_towards_limit(
     state: &mut State<'_>,
     room: RoomUid,
     name: &QueueName,
 ) -> Result<bool, TableError> {
     let heir = default_dead_letter_name(name)?;
-    // A queue can be its own default dead-letter queue. The default name is the queue's name, truncated to fit, plus
-    // `.dead`. So a name of maximum length that already ends in `.dead` maps to itself.
+    // A queue can be its own default dead-letter queue. That queue's name is built by truncating the original name as
+    // far as needed and appending `.dead`. For a name of maximum length that already ends in `.dead`, the result is the
+    // same name.
     if heir == *name {
         return Ok(false);
     }

@@ -8,9 +8,9 @@ use crate::codec::{Reader, Record, Writer};
 
 /// Maximum number of failed deliveries stored per item. The newest are kept.
 pub(crate) const MAX_FAILURES: usize = 8;
-/// Initial isolation time of an item that may have crashed its consumer. While an item is isolated, the queue delivers
-/// the item without any other item. The isolation time doubles after each crash in which the consumer held this item
-/// among others. The doubling catches items that crash their consumer only after long processing.
+/// Initial isolation time of an item that may have crashed its consumer. For this long, the consumer that receives the
+/// item gets no other item. The time doubles after each crash in which the consumer also held other items. The doubling
+/// identifies an item that crashes its consumer only after long processing.
 const ISOLATION_MS: u64 = 10_000;
 
 /// Reason why an item was dead-lettered.
@@ -25,13 +25,14 @@ pub enum DeadLetterReason {
 /// Origin and failure history of a dead letter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// The original queue. `item` is the item's number in that queue.
+    /// The queue from which the item was moved to the dead-letter queue. `item` is the item's number in that original
+    /// queue.
     pub queue: QueueName,
     pub item: u64,
     pub time: Timestamp,
     pub reason: DeadLetterReason,
     pub attempts: u32,
-    /// The item's group in the original queue. Groups do not apply in the dead-letter queue.
+    /// The item's group in the original queue. The dead-letter queue does not order its items by group.
     pub group: Option<Bytes>,
     /// The item's most recent failed deliveries, oldest first.
     pub failures: Vec<Failure>,
@@ -122,8 +123,8 @@ impl Failure {
     }
 }
 
-/// Delivery history of an item. While the item is ready or delayed, the history is stored in the index of ready or
-/// delayed items, as the value under the item's key.
+/// Delivery history of an item. A ready or delayed item has a key in the index of ready or of delayed items, and the
+/// history is that key's value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct DeliveryHistory {
     /// Number of deliveries so far. Each delivery has its own attempt number, which the consumer includes in its ack or
@@ -135,12 +136,13 @@ pub(crate) struct DeliveryHistory {
     pub failures: Vec<Failure>,
 }
 
-/// Tag that precedes the `released` count in an encoded history. Each encoded failure starts with an attempt number,
-/// which is never 0. So the decoder can tell the tag from the start of a failure.
+/// Tag that precedes the `released` count (deliveries that do not count as attempts) in an encoded `DeliveryHistory`.
+/// The decoder cannot mistake the tag for an encoded failure, because a failure starts with an attempt number, which is
+/// never 0.
 const RELEASED: u32 = 0;
 
 impl DeliveryHistory {
-    /// Returns the number of deliveries that count as attempts.
+    /// Returns the number of deliveries that count towards the queue's `max_attempts`.
     pub fn tries(&self) -> u32 {
         self.attempts.saturating_sub(self.released)
     }

@@ -20,11 +20,12 @@ use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
 /// Minimum interval between two scans of a queue's leases or of another time-ordered index. Each scan costs a Raft log
-/// entry and perhaps a thousand reads. The interval can delay an expiry, which is acceptable because deadlines are not
-/// guaranteed to the millisecond.
+/// entry and perhaps a thousand reads. An expiry can therefore be late by up to this interval. That is acceptable,
+/// because deadlines are not guaranteed to the millisecond.
 const SPACING_MS: u64 = 20;
 
-/// Returns when to scan a time-ordered index next. `head` is the earliest deadline in the index.
+/// Returns the time of the next scan for expired entries in an index that is sorted by deadline. `head` is the earliest
+/// deadline in the index.
 fn next_index_scan_time(head: Timestamp, clock: Timestamp) -> Timestamp {
     if head <= clock { head } else { head.max(clock.plus_ms(SPACING_MS)) }
 }
@@ -34,13 +35,14 @@ fn next_index_scan_time(head: Timestamp, clock: Timestamp) -> Timestamp {
 pub(crate) struct ExpiredIndexEntries {
     /// Deadline, key and value of each entry, earliest first.
     pairs: VecDeque<(Timestamp, Bytes, Bytes)>,
-    /// Time of the next scan of the index. The value is final only after `take` has returned `None`.
+    /// Time at which the index must be scanned again. The value is final only after `take` has returned `None`.
     pub next: Option<Timestamp>,
 }
 
 impl ExpiredIndexEntries {
-    /// Removes and returns the key and value of the next expired entry. Returns `None` if no entry is left or the
-    /// budget is spent. The caller must deduct each returned entry from the budget.
+    /// Removes the next expired index entry from this list, and returns its key and value. Returns `None` if no entry
+    /// is left or `budget`, the limit on records changed, is used up. The caller must deduct each returned entry from
+    /// the budget.
     pub fn take(&mut self, budget: &Budget) -> Option<(Bytes, Bytes)> {
         let (time, key, value) = self.pairs.pop_front()?;
         if budget.left() == 0 {
@@ -52,8 +54,8 @@ impl ExpiredIndexEntries {
     }
 }
 
-/// Returns the entries of a time-ordered index whose deadlines have passed, as many as the budget allows. Also returns
-/// the time of the next scan.
+/// Returns the expired entries of an index that is sorted by deadline, up to the number that `budget` allows. Also
+/// returns the time at which to scan the index again.
 pub(crate) fn expired_index_entries(
     state: &State<'_>,
     range: &Range<Vec<u8>>,
@@ -73,15 +75,15 @@ pub(crate) fn expired_index_entries(
     Ok(over)
 }
 
-/// Returns the time at which to start scanning a time-ordered index after the index's timer has fired. The timer's
-/// deadline may be up to `SPACING_MS` later than the earliest entry. So the scan starts `SPACING_MS` before the
-/// deadline.
+/// Returns the time at which to start scanning an index that is ordered by time, once the index's timer has fired. The
+/// timer may be set for up to `SPACING_MS` after the index's earliest entry. So the scan starts `SPACING_MS` before the
+/// timer's `deadline`.
 pub(crate) fn index_scan_start_time(deadline: Timestamp) -> Timestamp {
     deadline.minus_ms(SPACING_MS)
 }
 
-/// Handles one fired timer of a queue. Returns true if the timer caused a change that participants can see. A visible
-/// change is stored under `revision`.
+/// Handles one timer of a queue that has become due. Returns true if the timer caused a change that participants can
+/// see. Such a change gets the room revision `revision`.
 pub(crate) fn fire(
     state: &mut State<'_>,
     timer: QueueTimer,
@@ -121,9 +123,9 @@ pub(crate) fn fire(
 }
 
 struct Leases {
-    /// Expired leases, as many as the command's work budget allows.
+    /// The expired leases that this scan found. The scan stops early when the command has reached its work limit.
     over: Vec<ExpiredLease>,
-    /// The lowest item number that is still leased after this scan.
+    /// The lowest number of an item that stays leased after the scan for expired leases.
     first_left: Option<u64>,
     /// Time of the next scan for expired leases.
     next_end: Option<Timestamp>,
@@ -159,8 +161,8 @@ impl Queue {
         let clock = state.clock();
         let mut leases = Leases { over: Vec::new(), first_left: None, next_end: None };
         let mut all = self.leased_items_with_deadlines(state)?;
-        // At feature level 1, the queue handles expired leases in item order, and treats each expired lease as a
-        // separate failure.
+        // `are_close` marks the leases that were probably lost in one crash of their consumer. Feature level 1 marks
+        // none: it handles expired leases in item order, and treats each as a separate failure.
         let mut are_close = vec![false; all.len()];
         if state.level >= FeatureLevel(2) && all.iter().any(|(_, deadline, _)| *deadline < clock) {
             all.sort_by_key(|(_, deadline, _)| *deadline);
@@ -191,8 +193,9 @@ impl Queue {
 
     /// Returns the leases of the items in the range `items`, like [`Self::leased_items_with_deadlines`].
     ///
-    /// Several items can share one record (a pack), which is keyed by its first item number. That number may be below
-    /// `items.start`. `first_pack` must not be above the key of any pack that holds an item of the range.
+    /// Several items can share one record (a pack), which is keyed by its first item number. A pack that starts below
+    /// `items.start` may therefore hold items of the range. The scan of packs starts at the item number `first_pack`,
+    /// which must be low enough to include every such pack.
     pub fn leases_in_item_range(
         &self,
         state: &State<'_>,
@@ -254,8 +257,8 @@ impl Queue {
         Ok(is_seen)
     }
 
-    /// Deletes items whose time to live has ended. An expired item that is leased stays, and is deleted later if its
-    /// delivery fails.
+    /// Deletes items whose time to live has ended. If such an item is currently leased, it stays for now, and is
+    /// deleted if its delivery fails.
     fn expire_items(
         &mut self,
         state: &mut State<'_>,
@@ -270,8 +273,8 @@ impl Queue {
             let item = self.item(state, number)?;
             budget.charge_one_item(item.item.len());
             match self.leave(state, number, &item)? {
-                // The item is leased, so delete only its expiry key. The expiry time is checked again if the delivery
-                // fails.
+                // The item is leased, so it stays in the queue. Delete only its key in the expiry index. If the
+                // delivery fails, the queue checks the item's expiry time again.
                 Left::InFlight => state.overlay.delete(key.into()),
                 Left::Waiting(_) => {
                     self.remove(state, number, &item)?;

@@ -1,4 +1,5 @@
-//! Extends leases for a consumer that needs more time. An extension is not visible to other participants.
+//! Extends the leases of queue items for a consumer that needs more time. Other participants get no event for an
+//! extension.
 
 use std::sync::Arc;
 

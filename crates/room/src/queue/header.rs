@@ -22,23 +22,24 @@ pub(crate) struct QueueHeader {
     pub settings: QueueSettings,
     /// The highest item number issued; 0 before the first send.
     pub last_item: u64,
-    /// Bytes of all items as they were sent.
+    /// Total size of all items, each counted with the size that it had when it was sent.
     pub bytes: u64,
-    /// Number of ready items for each priority. Excludes the never-delivered items that the field `fresh` counts.
+    /// Number of ready items for each priority. Excludes the never-delivered items that share a record with other
+    /// items: the field `fresh` counts those.
     pub levels: [Level; PRIORITIES],
-    /// Number of never-delivered items that share a record (a pack) with other items. Scans for their packs start at
-    /// item number `fresh.from`.
+    /// Number of never-delivered items that are stored in packs (records that hold several items). A scan for these
+    /// items starts at item number `fresh.from`.
     pub fresh: Level,
     pub leased: u64,
     /// Number of items whose delay has not ended.
     pub delayed: u64,
-    /// Items that may have crashed their consumer, in delivery order. `delayed` includes these items. An idle consumer
-    /// may receive one of these items before the item's delay ends.
+    /// Items that are suspected of crashing a consumer, in the order in which they will be delivered. These items are
+    /// also counted in `delayed`. An idle consumer may receive one of them before its delay ends.
     pub suspects: Vec<Suspect>,
-    /// Number of items that wait for an earlier item of their group.
+    /// Number of items that cannot be delivered until an earlier item with the same group name has left the queue.
     pub grouped: u64,
-    /// No leased item has a number below `leased_from`. No acknowledgement record has a block number below
-    /// `acked_from`. Scans start at these numbers to skip the tombstones of deleted records.
+    /// Lower bounds at which scans start, to skip the tombstones of deleted records. No leased item has a number below
+    /// `leased_from`. Acknowledgements are stored in numbered blocks, and no block has a number below `acked_from`.
     pub leased_from: u64,
     pub acked_from: u64,
     /// Deadline of each of the queue's timers, or `None` if that timer is not set.
@@ -48,16 +49,18 @@ pub(crate) struct QueueHeader {
     pub standing: QueueStatus,
 }
 
-/// Status of a queue within its room. The numeric values are stored on disk.
+/// Says whether a queue counts towards its room's queue limit, is an automatically created dead-letter queue, or is
+/// deleted. The numeric values are stored on disk.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum QueueStatus {
     /// The queue counts towards the room's queue limit.
     #[default]
     Counted = 0,
-    /// The queue was created automatically, under the default name, for another queue's dead letters. It does not count
-    /// towards the room's queue limit.
+    /// The queue was created automatically to hold another queue's dead letters, and has the default name for such a
+    /// queue. It does not count towards the room's queue limit.
     DeadLetterQueue = 1,
-    /// The queue is deleted and its name is free. The header is removed when the queue's last record expires.
+    /// The queue is deleted and its name can be reused. This header stays stored until the queue's last other record
+    /// has expired.
     Deleted = 2,
 }
 
@@ -65,7 +68,7 @@ pub(crate) enum QueueStatus {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Level {
     pub count: u64,
-    /// Item number at which scans start. All items included in `count` have this number or a higher one.
+    /// Item number at which a scan for these ready items starts. None of them has a lower number.
     pub from: u64,
 }
 
@@ -128,7 +131,7 @@ impl Meter {
         &mut self.present
     }
 
-    /// Returns the event counts of the last complete window.
+    /// Returns the numbers of items that were sent, delivered and acked in the last complete time window of `METER_MS`.
     pub fn counts_of_last_complete_window(mut self, clock: Timestamp) -> Flow {
         self.at(clock);
         self.last
@@ -164,7 +167,7 @@ impl QueueHeader {
         self.levels.iter().map(|level| level.count).sum::<u64>() + self.fresh.count
     }
 
-    /// Returns the priorities that have items in the ready index, highest first.
+    /// Returns the priorities for which `levels` counts at least one ready item, highest first.
     pub fn priorities_with_ready_items(&self) -> impl DoubleEndedIterator<Item = (u8, &Level)> {
         let levels = self.levels.iter().enumerate().rev().filter(|(_, level)| level.count > 0);
         levels.map(|(priority, level)| (priority as u8, level))
@@ -260,7 +263,8 @@ impl Record for QueueHeader {
         for flow in [self.meter.present, self.meter.last] {
             [flow.sent, flow.delivered, flow.acked].iter().for_each(|count| writer.varint(*count));
         }
-        // These trailing fields are optional: few queues need them, and older records lack them.
+        // The remaining fields are written only if needed. Few queues need them, and records from older versions lack
+        // them.
         if self.standing != QueueStatus::Counted || !self.suspects.is_empty() {
             writer.u8(self.standing as u8);
         }

@@ -25,8 +25,9 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// True if the item has a priority, an expiry time or a group. The keys that index an item contain these options.
-    /// So code that removes an item with options must first read the item's record to find the keys.
+    /// True if the item has one of these options: a priority, an expiry time or a group. The options are part of the
+    /// item's index keys. So code that removes such an item must first read the item's record, to know which index keys
+    /// to delete.
     pub fn has_options(&self) -> bool {
         self.priority != 0 || self.expires.is_some() || self.group.is_some()
     }
@@ -43,7 +44,7 @@ const HAS_DEAD_LETTER: u8 = 4;
 impl Record for Item {
     const NAME: &'static str = "item";
     /// Format version 2 added priority, time to live, group and dead-letter history. Since version 3, a new item
-    /// without options has no `Item` record, and shares a record (a pack) with other items.
+    /// without options, such as a priority, has no `Item` record. Several such items share one record, called a pack.
     const VERSION: u8 = 3;
 
     fn write(&self, writer: &mut Writer) {
@@ -94,7 +95,8 @@ impl Record for Item {
 pub(crate) struct InFlightRecord {
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
-    /// Duration that the lease was taken for, or last extended to. 0 at feature level 1.
+    /// Duration that was requested when the lease was taken or last extended. 0 if the lease was taken at feature level
+    /// 1, which does not store the duration.
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
@@ -124,9 +126,11 @@ impl InFlightRecord {
 pub(crate) enum DisconnectMark {
     #[default]
     Unmarked = 0,
-    /// The client disconnected. If the client turns out to have crashed, the queue blames the crash on this item.
+    /// The client disconnected, and this item was its only delivery or was already suspected of causing a crash. If the
+    /// client turns out to have crashed, the queue blames the crash on this item.
     Lost = 1,
-    /// The client disconnected while its consumer held several deliveries.
+    /// The client disconnected while its consumer held several deliveries, so the queue does not blame a crash on this
+    /// item.
     SharedLoss = 2,
 }
 
@@ -244,7 +248,8 @@ impl Record for DelayedUntil {
 /// Stored state of a non-empty group. The items of a group are delivered one at a time, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ItemGroup {
-    /// The group's only item that is ready, in flight or delayed. All other items wait for this item.
+    /// Number of the group's first item. Only this item can be ready, in flight or delayed. The group's other items
+    /// wait behind it.
     pub head: u64,
 }
 

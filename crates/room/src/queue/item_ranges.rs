@@ -1,4 +1,4 @@
-//! A list of ranges that covers a set of item numbers, with a limit on the number of ranges.
+//! Stores a set of item numbers approximately, as a limited number of ranges that cover the set.
 //!
 //! If a set needs too many ranges, the two ranges with the smallest gap are merged. The merged range also covers the
 //! gap, so the list may cover item numbers that are not in the set.
@@ -64,7 +64,7 @@ impl ItemRanges {
         self.0[index].end = next.end;
     }
 
-    /// Writes two numbers for each range: the gap after the previous range, and the range's own length.
+    /// Writes two numbers for each range: the distance from the end of the previous range to its start, and its length.
     pub fn write(&self, writer: &mut Writer) {
         self.0.iter().fold(0, |before, range| {
             writer.varint(range.start - before);
@@ -73,7 +73,7 @@ impl ItemRanges {
         });
     }
 
-    /// Reads ranges up to the end of a record.
+    /// Decodes ranges of item numbers from all remaining bytes of `reader`.
     pub fn read(reader: &mut Reader) -> Result<Self, TableError> {
         let (mut ranges, mut before) = (Vec::new(), 0u64);
         while !reader.is_at_end() {

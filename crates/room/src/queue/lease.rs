@@ -1,16 +1,17 @@
 //! Leases ready items to a consumer, by priority and oldest first.
 //!
-//! When a client retries a receive call, the client gets the deliveries that the first call still holds, with the same
-//! attempt numbers. So a lost reply causes no second delivery. A receive call is identified by its session and sequence
-//! number, or by its request id. The outcome of a receive call contains item bodies and is too large to store for
-//! retries. Instead, each lease stores the id of its receive call, and every call with a request id first searches the
-//! leases for that id. Invariant: an item has at most one lease, and each new lease has a higher attempt number.
+//! When a client retries a receive call, the client gets the items that are still leased to the first call, with the
+//! same attempt numbers. So a lost reply causes no second delivery. A receive call is identified by its session and
+//! sequence number, or by its request id. The outcome of a receive call contains item bodies and is too large to store
+//! for retries. Instead, each lease stores the id of its receive call, and every call with a request id first searches
+//! the leases for that id. Invariant: an item has at most one lease, and each new lease of the item has a higher
+//! attempt number.
 //!
 //! A receive call with `take` (at-most-once delivery) creates no lease and deletes the delivered items.
 //!
-//! An item that is [suspected](super::suspects) of crashing a consumer is delivered without any other item. A stream
-//! gets a suspected item only if the stream's consumer holds no delivery. A unary receive call gets a suspected item
-//! only if no other call of the same consumer holds a suspected item.
+//! An item that is [suspected](super::suspects) of crashing a consumer is delivered alone. A stream gets such an item
+//! only if the stream's consumer holds no delivery. A unary receive call gets such an item only if its consumer holds
+//! no other suspected item.
 
 use std::sync::Arc;
 
@@ -29,11 +30,12 @@ use crate::transaction::{Apply, ApplyError, Target};
 use crate::{DeliveredItem, Outcome, Receiver, TableError, TableReads};
 
 /// Maximum total size of the items that one lease command delivers. A single larger item is still delivered. The limit
-/// leaves space for item headers and failure histories within the default 4 MiB message limit of gRPC clients. All
-/// replicas must use the same value.
+/// is low so that a response, with item headers and failure histories added, fits the default 4 MiB message limit of
+/// gRPC clients. All replicas must use the same value.
 const MAX_LEASE_BYTES: usize = 704 << 10;
-/// Maximum total size of the items that one unary receive call leases, from feature level 2 on. With the lower
-/// `MAX_LEASE_BYTES`, a consumer that receives large items by unary calls could not keep up with the sender.
+/// Maximum total size of the items that one unary receive call leases. Applies once the cluster has reached feature
+/// level 2. It is higher than `MAX_LEASE_BYTES`, so that a consumer that receives large items by unary calls can keep
+/// up with the sender.
 const MAX_CALL_BYTES: usize = 2 << 20;
 /// Maximum number of expired items that one lease command deletes. The expiry timer deletes the rest.
 const MAX_EXPIRED: usize = 256;
@@ -49,8 +51,8 @@ pub struct LeaseItems {
     pub lease_ms: u64,
     pub consumer: String,
     pub receiver: Receiver,
-    /// True for a retried receive. Deliveries that `receiver` still holds are returned first, with the same attempt
-    /// numbers.
+    /// True if this command retries an earlier receive call. The deliveries that the earlier call leased and still
+    /// holds are returned first, with the same attempt numbers.
     pub again: bool,
     /// Requests at-most-once delivery: the delivered items are deleted immediately.
     pub take: bool,
@@ -135,7 +137,7 @@ impl LeaseItems {
     }
 
     /// Returns the deliveries that an earlier attempt of this receive call leased, unless their leases have expired.
-    /// Scans all leases of the queue, because a queue has few leases.
+    /// Scans all leases of the queue, which is cheap because a queue has few leases.
     fn held(&self, state: &State<'_>, queue: &Queue) -> Result<Vec<DeliveredItem>, TableError> {
         let (mut held, mut reader, clock) = (Vec::new(), ItemReader::default(), state.clock());
         if queue.header.leased == 0 {
@@ -228,7 +230,7 @@ impl LeaseItems {
         Ok(Outcome::Leased { deliveries, revision })
     }
 
-    /// Builds the in-flight record for an item that is stored in its own record.
+    /// Builds the record of an item's lease, for an item that does not share its stored record with other items.
     fn in_flight(&self, lease: &PackLease, record: &Item, history: DeliveryHistory) -> InFlightRecord {
         InFlightRecord {
             deadline: lease.deadline,
@@ -243,27 +245,27 @@ impl LeaseItems {
     }
 }
 
-/// Limits on the items and bytes of one lease.
+/// Maximum number of items, and of bytes, that one lease command delivers.
 #[derive(Clone, Copy)]
 struct DeliveryBatchLimits {
     items: usize,
     bytes: usize,
 }
 
-/// An item that was selected for delivery and removed from the waiting items.
+/// An item that was selected for delivery and no longer counts as ready.
 struct Chosen {
     ready_item: ReadyItem,
-    /// The item's content, or `None` if the content was not read. A replica skips the read if the item shares a record
-    /// with other items (a pack) and no client waits for this replica's reply. Only the replica that replies to the
-    /// consumer needs the content.
+    /// The item's content, or `None` if the content was not read. Only the replica that replies to the consumer needs
+    /// the content. The other replicas skip the read if the item is stored in one record together with other items (a
+    /// pack).
     item: Option<Item>,
 }
 
 /// Selects the next ready items for delivery, up to the item and byte limits. Deletes any expired items that the search
 /// finds.
 ///
-/// Some selected items share a record (a pack) with other items. This function also adds those items to `lease`, or
-/// deletes them if `lease` is `None`.
+/// A selected item may be stored in a pack, a record that holds several items. This function leases each such item
+/// right away, under `lease`. If `lease` is `None`, it deletes the item instead.
 fn choose(
     state: &mut State<'_>,
     queue: &mut Queue,
@@ -311,8 +313,8 @@ fn choose(
             chosen[before..].iter().filter_map(|chosen| chosen.ready_item.pack),
             lease,
         )?;
-        // Scan again only if this scan deleted expired items. A deleted item leaves space for an item further back in
-        // the queue, and makes the next item of its group ready.
+        // Scan again only if this scan deleted expired items, because only then can another scan find more. Each
+        // deleted item lets the scan reach one item further into the queue, and makes the next item of its group ready.
         if expired == 0 {
             break;
         }

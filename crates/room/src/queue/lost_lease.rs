@@ -3,18 +3,19 @@
 //! A worker that crashes loses all of its deliveries, and any of the delivered items may have caused the crash. The
 //! worker's leases expire at different times, because the worker took or extended them at different times.
 //!
-//! Processing an item rarely takes more than half of the lease duration. So at the time of the crash, each lease was
-//! probably less than half used, and the deadlines lie close together. This module assumes one crash if two deadlines
-//! of a consumer differ by at most half of the shorter lease duration. For example, two 30-second leases belong to one
-//! crash if they expire within 15 seconds of each other.
+//! Processing an item rarely takes more than half of the lease duration. So at the time of the crash, each lease
+//! probably had more than half of its duration left, and the deadlines lie close together. This module attributes two
+//! expired leases of a consumer to the same crash if their deadlines differ by at most half of the shorter lease
+//! duration. For example, two 30-second leases belong to one crash if they expire within 15 seconds of each other.
 //!
-//! Leases lost in one crash (a shared loss) do not count towards the items' attempt limit. A lease that expires alone
-//! counts as a failed attempt.
+//! If several leases are lost in one crash (a shared loss), their deliveries do not count towards the items' attempt
+//! limit. A lease that expires alone counts as a failed attempt.
 //!
-//! Each lease stores its own duration, because workers that share one consumer name may choose very different
-//! durations, from seconds to hours.
+//! The duration is stored for each lease and not for each consumer, because workers that share one consumer name may
+//! choose very different durations, from seconds to hours.
 //!
-//! If the host reports that a stream's client disconnected, each lease of the stream records this in a [`DisconnectMark`].
+//! When the host reports that the client of a delivery stream has disconnected, the queue stores a [`DisconnectMark`]
+//! in each lease that the stream holds.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +36,8 @@ pub(crate) struct ExpiredLease {
     pub item: u64,
     pub deadline: Timestamp,
     pub held: Held,
-    /// True if the same consumer holds another lease that expires later and was probably lost in the same crash.
+    /// True if the same consumer holds another lease that expires shortly after this one. Both leases were then
+    /// probably lost in the same crash.
     pub is_close_to_later: bool,
 }
 
@@ -43,7 +45,7 @@ pub(crate) struct ExpiredLease {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeaseDeadline {
     pub deadline: Timestamp,
-    /// Duration of the lease, or 0 if it was taken at feature level 1, which stores no durations.
+    /// Duration of the lease. 0 if the lease was granted at feature level 1, where lease durations are not stored.
     pub lease_ms: u64,
 }
 
@@ -53,7 +55,8 @@ impl LeaseDeadline {
     }
 
     /// True if the two deadlines differ by at most half of the shorter lease duration. Always false if either lease was
-    /// taken at feature level 1. At that level, every expired lease counts as a failed attempt.
+    /// taken while the cluster was at feature level 1. That level does not group expired leases into crashes, but
+    /// counts each one as a failed attempt.
     fn may_be_from_same_crash(&self, other: &LeaseDeadline) -> bool {
         let shorter_ms = self.lease_ms.min(other.lease_ms);
         shorter_ms > 0 && self.ms_between_deadlines(other) <= shorter_ms / 2
@@ -64,8 +67,9 @@ impl LeaseDeadline {
     }
 }
 
-/// Deadlines and durations of some of a consumer's leases. The queue compares each expired lease with this list to
-/// detect leases that were lost in the same crash. The list is sorted by strictly decreasing duration.
+/// Deadlines and durations of some of a consumer's leases. When a lease expires, the queue compares its deadline with
+/// this list. If two deadlines lie close together, the queue assumes that both leases were lost in one crash of the
+/// consumer. The list is sorted by strictly decreasing duration.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct RecentLeaseDeadlines(Vec<LeaseDeadline>);
 
@@ -74,14 +78,14 @@ impl RecentLeaseDeadlines {
         self.0.is_empty()
     }
 
-    /// Adds a lease to the list. Returns true if the new lease and a previously added lease were probably lost in the
-    /// same crash, judging by their deadlines. The caller must add leases in the order of their deadlines, ascending or
+    /// Adds an expired lease to the list. Returns true if its deadline is so close to that of a listed lease that one
+    /// consumer crash probably ended both. The caller must add leases in the order of their deadlines, ascending or
     /// descending.
     pub fn add(&mut self, end: LeaseDeadline) -> bool {
         let is_close = self.0.iter().any(|other| other.may_be_from_same_crash(&end));
-        // Remove the stored leases that `end` makes redundant. Deadlines arrive in order, so each future deadline is
-        // closer to `end` than to any stored lease. A stored lease stays useful only if it has a longer duration than
-        // `end`, because a longer lease matches deadlines that are further away.
+        // Remove the earlier leases that `end` makes redundant. Leases are added in deadline order, so every future
+        // deadline is closer to `end` than to an earlier lease. An earlier lease stays useful only if its duration is
+        // longer than that of `end`, because a longer lease attributes more distant deadlines to the same crash.
         self.0.retain(|other| other.lease_ms > end.lease_ms && other.ms_between_deadlines(&end) <= other.lease_ms / 2);
         self.0.truncate(MAX_LEASE_ENDS - 1);
         self.0.push(end);
@@ -115,7 +119,7 @@ pub(crate) fn flag_leases_sharing_a_crash(leases: &[(u64, Timestamp, Held)]) -> 
     are_close
 }
 
-/// Returns the lease duration to store: `lease_ms` from feature level 2 on, and 0 at feature level 1.
+/// Returns the duration to store with a lease: `lease_ms` at feature level 2 or higher, and 0 at feature level 1.
 pub(crate) fn stored_lease_ms(level: FeatureLevel, lease_ms: u64) -> u64 {
     if level < FeatureLevel(2) { 0 } else { lease_ms }
 }

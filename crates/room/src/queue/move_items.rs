@@ -1,9 +1,9 @@
-//! Moves ready items to another queue, or dead letters back to their original queues. The item bodies move in the same
-//! transaction.
+//! Moves ready items to another queue, or moves dead letters back to their original queues. The items' bodies are moved
+//! in the same transaction as the rest of their data.
 //!
 //! If the command names a destination queue, the move is treated like a send: a closed or full destination refuses all
-//! items. If the command names no destination, each dead letter returns to its original queue (a redrive). A redrive
-//! skips a dead letter whose original queue is closed or full. A redrive never drops items to make space.
+//! items. If the command names no destination, each dead letter returns to its original queue. If that queue is closed
+//! or full, the dead letter is skipped. A returning dead letter never makes a full queue drop other items.
 
 use conclave_types::{QueueName, Revision, RoomUid};
 
@@ -16,12 +16,12 @@ use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, Refusal, TableError};
 
 /// Maximum number of items that one command skips while returning dead letters to their original queues. The command
-/// skips an item that is not a dead letter, or whose original queue refuses it.
+/// skips an item if it is not a dead letter, or if its original queue refuses it.
 const MAX_SKIPPED_ITEMS: usize = 1_024;
 /// Limit on the item bytes that one command moves.
 const MAX_MOVED_BYTES: usize = 1 << 20;
 
-/// Moves the first ready items to the end of another queue.
+/// Moves ready items from the front of one queue to the end of another queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MoveItems {
     pub room: RoomUid,
@@ -65,7 +65,7 @@ impl Apply for MoveItems {
 struct MoveResult {
     moved: u64,
     revision: Option<Revision>,
-    /// Reason to refuse the command, set only if no item was moved.
+    /// Reason why no item could be moved, with which the command is then refused. `None` if any item was moved.
     refusal: Option<Refusal>,
 }
 
@@ -93,7 +93,7 @@ impl MoveResult {
     }
 }
 
-/// Moves the first ready items to the named queue.
+/// Moves up to `most` ready items from the front of `source` to the queue `to`.
 fn move_to_queue(
     state: &mut State<'_>,
     source: &mut Queue,
@@ -163,8 +163,8 @@ impl Queue {
     /// Appends an item from another queue to this queue.
     fn append_moved_item(&mut self, state: &mut State<'_>, item: Item, revision: Revision) -> Result<(), TableError> {
         let kept_to = self.header.settings.retention_ms.map(|expiries| state.clock().plus_ms(expiries));
-        // A moved item keeps its expiry time, unless this queue's retention period ends earlier. A moved dead letter
-        // loses its expiry time, and expires when this queue's retention period ends.
+        // A moved item keeps its expiry time, unless this queue's retention period ends earlier. Dead letters are an
+        // exception: their old expiry time is dropped, and only this queue's retention period applies.
         let (group, expires) = match item.dead {
             Some(dead) => (dead.group, kept_to),
             None => (item.group, item.expires.into_iter().chain(kept_to).min()),

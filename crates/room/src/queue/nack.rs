@@ -9,8 +9,8 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError};
 
-/// Minimum delay before the queue redelivers an item whose consumer crashed. During the delay, consumers receive the
-/// items behind it, even if the queue has no retry backoff.
+/// Minimum delay before the queue redelivers an item whose consumer crashed. The delay lets consumers receive later
+/// items first, even if the queue has no retry backoff.
 const LOST_WAIT_MS: u64 = 1_000;
 
 /// Nacks deliveries: ends their leases and returns their items to the queue.

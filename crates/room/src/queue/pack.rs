@@ -2,11 +2,12 @@
 //!
 //! A pack holds items that were sent in the same log entry and have no priority, delay, expiry time or group. One
 //! record holds the item bodies and is written once. A second, small record tracks which items were never delivered and
-//! which are leased. So a hundred sends cost two puts, and a hundred deliveries to one receive call cost one put.
+//! which are leased. So sending a hundred items costs two RocksDB puts, and delivering them all to one receive call
+//! costs one more.
 //!
-//! Nearly all items are delivered once and acknowledged, and never leave their pack. If anything else happens to an
-//! item, such as a failed delivery, the item moves into its own record ([`super::packed`]). Invariant: a pack has at
-//! least one waiting or leased item. Both records of a pack are deleted when its last item is removed.
+//! Nearly all items are delivered once and acknowledged, and never need a record of their own. If anything else happens
+//! to an item, such as a failed delivery, the item moves into its own record ([`super::packed`]). Invariant: a pack has
+//! at least one waiting or leased item. Both records of a pack are deleted when its last item is removed.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -19,11 +20,11 @@ use super::{DeliveryHistory, InFlightRecord, Item};
 use crate::codec::{Reader, Record, Writer};
 use crate::{Receiver, TableError};
 
-/// Maximum number of items in a pack. Equals the maximum number of items per receive call, and the number of bits in
-/// [`PackItemSet`].
+/// Maximum number of items in a pack (a batch of items stored together). Equals the maximum number of items per receive
+/// call, and the number of bits in [`PackItemSet`].
 pub(crate) const MAX_PACK_ITEMS: u64 = 128;
-/// Attempt number of every leased item in a pack. An item moves out of its pack when its first delivery fails, so a
-/// pack never holds an item on a later attempt.
+/// Attempt number of every leased item in a pack (a batch of items stored together). An item moves out of its pack when
+/// its first delivery fails, so a pack never holds an item on a later attempt.
 pub(crate) const FIRST_ATTEMPT: u32 = 1;
 /// Maximum total size of the items that are stored together in one record (a pack). The limit is low because receiving
 /// one item reads the whole record.
@@ -72,7 +73,7 @@ impl PackItemSet {
         others.without(self).is_empty()
     }
 
-    /// Returns the indices in ascending order.
+    /// Returns the positions of this set's items within their shared record (pack), in ascending order.
     pub fn iter(self) -> impl Iterator<Item = u32> {
         let mut left = self.0;
         std::iter::from_fn(move || {
@@ -82,7 +83,7 @@ impl PackItemSet {
         })
     }
 
-    /// Returns the ranges of consecutive indices, in ascending order.
+    /// Splits this set of item indices into ranges of consecutive indices. Returns the ranges in ascending order.
     fn runs(self) -> impl Iterator<Item = Range<u32>> {
         let mut left = self.0;
         std::iter::from_fn(move || {
@@ -132,7 +133,8 @@ pub(crate) struct PackLease {
     pub places: PackItemSet,
     /// The last time at which an acknowledgement is accepted.
     pub deadline: Timestamp,
-    /// Duration of the lease, as set by the receive call or the last extension. Always 0 at feature level 1.
+    /// Duration of the lease, as set by the receive call or the last extension. Always 0 if the lease was taken while
+    /// the cluster was at feature level 1.
     pub lease_ms: u64,
     pub consumer: Arc<str>,
     pub receiver: Receiver,
@@ -144,7 +146,8 @@ impl PackLease {
         self.deadline < clock
     }
 
-    /// Converts the lease to the in-flight record of one individually stored item.
+    /// Builds the in-flight record for one item of this lease, in the form used for individually stored items. `bytes`
+    /// is the size of the item.
     pub fn in_flight(&self, bytes: u32) -> InFlightRecord {
         InFlightRecord {
             deadline: self.deadline,
@@ -168,7 +171,8 @@ impl Pack {
         self.fresh.is_empty() && self.leases.is_empty()
     }
 
-    /// Returns the index of an item in this pack. `first` is the number of the pack's first item.
+    /// Returns the index of the item with the number `item` in this pack (a batch of items stored together). `first` is
+    /// the number of the pack's first item.
     pub fn place(&self, first: u64, item: u64) -> Option<u32> {
         let place = item.checked_sub(first)?;
         (place < self.sizes.len() as u64).then_some(place as u32)
@@ -181,7 +185,7 @@ impl Pack {
         places.iter().map(|place| u64::from(self.sizes[place as usize])).sum()
     }
 
-    /// Returns the index of the lease that covers an item.
+    /// Returns the index in `leases` of the lease that holds the item at position `place` of this batch.
     pub fn index_of_lease_holding_item(&self, place: u32) -> Option<usize> {
         self.leases.iter().position(|lease| lease.places.has(place))
     }
@@ -201,8 +205,8 @@ impl Pack {
         }
     }
 
-    /// Adds a lease to the pack. If an existing lease is equal except for its items, adds the items to the existing
-    /// lease instead.
+    /// Adds a lease to this pack (a record shared by several items). If an existing lease differs from the new one only
+    /// in its items, adds the new items to the existing lease instead.
     pub fn lease(&mut self, lease: PackLease) {
         let same = |other: &&mut PackLease| {
             other.deadline == lease.deadline
@@ -269,8 +273,8 @@ impl Record for Pack {
     }
 }
 
-/// Bodies of a batch of items that are stored together (a pack). The record is never rewritten, so it also holds the
-/// bodies of items that were acknowledged or moved out.
+/// Bodies of a batch of queue items that are stored together (a pack). This record is never rewritten, so it still
+/// holds the bodies of items that have left the pack, for example because they were acknowledged.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bodies {
     sender: ParticipantName,
@@ -298,7 +302,8 @@ impl Bodies {
 impl Record for Bodies {
     const NAME: &'static str = "bodies of items";
 
-    /// Writes the same encoding that [`PackBuilder`] builds item by item.
+    /// Encodes all items at once. The result must be the same bytes that [`PackBuilder`] produces when it adds the
+    /// items one by one.
     fn write(&self, writer: &mut Writer) {
         write_sender_and_send_time(&self.sender, self.send_time, writer);
         let mut before = Revision(0);
@@ -336,7 +341,7 @@ pub(crate) struct PackBuilder {
     pub first: u64,
     sender: ParticipantName,
     send_time: Timestamp,
-    /// Revision of the item added last.
+    /// The room's revision at which the most recently added item was sent.
     revision: Revision,
     sizes: Vec<u32>,
     bodies: Writer,
@@ -344,16 +349,17 @@ pub(crate) struct PackBuilder {
 
 impl PackBuilder {
     pub fn new(first: u64, sender: &ParticipantName, send_time: Timestamp) -> PackBuilder {
-        // Start with a small buffer. Most packs hold a few dozen items, but a pack with a single item should not waste
-        // memory.
+        // Start with a small buffer. A pack (a record shared by several items) usually holds a few dozen items, but may
+        // hold just one, and should then not waste memory.
         let mut bodies = Writer::with_capacity(512);
         bodies.u8(Bodies::VERSION);
         write_sender_and_send_time(sender, send_time, &mut bodies);
         PackBuilder { first, sender: sender.clone(), send_time, revision: Revision(0), sizes: Vec::new(), bodies }
     }
 
-    /// True if the item can be appended to this pack. The item must have the next number, the same sender and the same
-    /// send time, and must fit within the pack's limits.
+    /// True if the item can be appended to this pack (a batch of items that are stored together). The item's number
+    /// must follow that of the pack's last item. The item must also have the pack's sender and send time, and must fit
+    /// within the pack's limits.
     pub fn takes(&self, number: u64, sender: &ParticipantName, send_time: Timestamp, item: &[u8]) -> bool {
         number == self.first + self.sizes.len() as u64
             && (self.sizes.len() as u64) < MAX_PACK_ITEMS
@@ -368,8 +374,8 @@ impl PackBuilder {
         self.sizes.push(item.len() as u32);
     }
 
-    /// Returns the two records that store this batch of items: the delivery state, with all items undelivered, and the
-    /// encoded item bodies.
+    /// Returns the two records that store this batch of items. The first holds the delivery state, with all items
+    /// undelivered. The second holds the encoded item bodies.
     pub fn close(self) -> (Pack, Bytes) {
         let fresh = PackItemSet::first(self.sizes.len() as u32);
         (Pack { sizes: self.sizes.into(), fresh, leases: Vec::new() }, self.bodies.finish())

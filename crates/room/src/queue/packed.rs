@@ -35,7 +35,8 @@ impl Packed {
 
 impl Queue {
     /// Adds the queue's newest item to the in-memory batch of items that will share one record (a pack). The item must
-    /// have no options. The pack is written when the queue is stored.
+    /// have no options, such as a priority or a delay. The pack is written at the latest when the queue's changes are
+    /// stored.
     pub fn pack(&mut self, state: &mut State<'_>, sender: &ParticipantName, revision: Revision, item: &[u8]) {
         let (number, clock) = (self.header.last_item, state.clock());
         if !self.open.as_ref().is_some_and(|open| open.takes(number, sender, clock, item)) {
@@ -117,8 +118,9 @@ impl Queue {
         Ok(())
     }
 
-    /// Adds never-delivered items of one pack (a record shared by several items) to `lease`, or deletes the items if
-    /// `lease` is `None`. Returns the item number at which the next search for never-delivered items should start.
+    /// Leases or deletes items of one pack (a record shared by several items) that have never been delivered. Adds the
+    /// items to `lease`, or deletes them if `lease` is `None`. Returns the item number at which the next search for
+    /// such items should start.
     pub fn lease_or_delete_items_of_pack(
         &mut self,
         state: &mut State<'_>,
@@ -141,7 +143,7 @@ impl Queue {
         Ok(next)
     }
 
-    /// Removes acknowledged items from their pack.
+    /// Removes acknowledged items from the record (pack) that they share with other items.
     pub fn remove_acked_items_from_pack(
         &mut self,
         state: &mut State<'_>,
@@ -163,8 +165,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Changes the lease of one item that shares a record (a pack) with other items. Reads the pack again, because the
-    /// copy in `packed` may have outdated leases for the other items.
+    /// Changes the lease of one item that is stored in a pack (a record that holds several items). Loads the pack
+    /// again, because the leases of its other items may have changed since `packed` was read.
     pub fn change_lease_of_packed_item(
         &mut self,
         state: &mut State<'_>,
@@ -214,7 +216,8 @@ impl Queue {
         self.write_item_to_own_record(state, &packed)?;
         self.lease_or_delete_items_of_pack(state, packed.first, PackItemSet::one(packed.place), None)?;
         self.header.bytes += u64::from(packed.pack.sizes[packed.place as usize]);
-        // Restore the `wakes` flag after `make_ready`. The item was already ready, so consumers need no wake-up.
+        // `make_ready` sets the `wakes` flag, which wakes waiting consumers. Restore the flag's old value, because the
+        // item was already ready.
         let wakes = self.wakes;
         self.make_ready(state, number, 0, &DeliveryHistory::default())?;
         self.wakes = wakes;
@@ -247,8 +250,8 @@ impl Queue {
     }
 }
 
-/// Reads the content of ready items. Consecutive items usually share one record of bodies, so the reader caches the
-/// last such record.
+/// Reads the content of ready items. The bodies of consecutive items are usually stored together in one record, so the
+/// reader caches the last such record.
 #[derive(Default)]
 pub(crate) struct ItemReader {
     last: Option<(u64, Bodies)>,

@@ -1,8 +1,8 @@
 //! Moves items between the waiting states of a queue: ready, delayed, and waiting for earlier items of their group.
 //!
 //! This module mainly handles items that have their own record. A new item without priority, delay, expiry time or
-//! group shares a record (a [pack](super::pack)) with other items. The queue header counts those items in `fresh`. An
-//! item moves from its pack into its own record when its first delivery fails.
+//! group shares a record (a [pack](super::pack)) with other items. The queue header's field `fresh` counts the items in
+//! packs that were never delivered. An item moves from its pack into its own record when its first delivery fails.
 
 use std::sync::Arc;
 
@@ -38,18 +38,19 @@ pub(crate) struct PositionInPack {
     pub bytes: u32,
 }
 
-/// State that an item had when [`Queue::leave`] was called.
+/// Result of [`Queue::leave`]: says whether the item was waiting or leased.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Left {
-    /// The item was ready, delayed or waiting in its group. The item is now removed from the index of that state, so
-    /// the caller may delete the item's record.
+    /// The item was ready, delayed or waiting in its group. It has now been removed from the index that lists such
+    /// items, so the caller may delete the item's record.
     Waiting(DeliveryHistory),
     /// The item is leased, so it was left unchanged.
     InFlight,
 }
 
 impl Queue {
-    /// Writes the record of a new item, and makes the item ready, delayed or waiting in its group.
+    /// Writes the record of a new item. The item becomes ready, is delayed, or waits behind the earlier items of its
+    /// group.
     pub fn place(
         &mut self,
         state: &mut State<'_>,
@@ -184,7 +185,7 @@ impl Queue {
         self.make_ready(state, head, priority, &DeliveryHistory::default())
     }
 
-    /// Reads the record of an item that must exist.
+    /// Reads the record of an item. A missing record is reported as damage to the store.
     pub fn item(&self, state: &State<'_>, number: u64) -> Result<Item, TableError> {
         self.find_item(state, number)?.ok_or_else(|| damaged(Item::NAME, "missing for one that stands in its queue"))
     }
@@ -193,8 +194,8 @@ impl Queue {
         load(&state.overlay, &state.keys.item(self.room, self.number, number))
     }
 
-    /// Returns up to `most` ready items in delivery order. `bytes` limits only the items that share a record (a pack):
-    /// no more of those are added once their total size reaches `bytes`.
+    /// Returns up to `most` ready items in delivery order. Items that share a storage record (a pack) are read only
+    /// until their total size reaches `bytes`. Items with their own record do not count towards `bytes`.
     pub fn ready_items(&self, state: &State<'_>, most: usize, bytes: usize) -> Result<Vec<ReadyItem>, TableError> {
         let mut ready = Vec::new();
         for (priority, level) in self.header.priorities_with_ready_items() {
@@ -211,8 +212,8 @@ impl Queue {
                 return Err(damaged("ready index", "it holds less than its queue's header says"));
             }
         }
-        // Add the items that share a record (a pack). Packed items always have priority 0, so read only as many as the
-        // items of higher priority leave space for.
+        // Add the items that are stored in shared records (packs). These items always have the lowest priority, 0. So
+        // read only enough of them to fill the space that the higher-priority items leave.
         let above = ready.iter().filter(|ready_item| ready_item.priority > 0).count();
         ready.extend(self.undelivered_items(state, most - above, bytes)?);
         ready.sort_by_key(|ready_item| (std::cmp::Reverse(ready_item.priority), ready_item.number));
@@ -229,7 +230,8 @@ impl Queue {
         Ok(())
     }
 
-    /// Deletes the given ready items in order until the budget is spent. Returns the number deleted.
+    /// Deletes the given ready items in order, and stops when `budget`, the command's work limit, is used up. Returns
+    /// the number deleted.
     pub fn discard(
         &mut self,
         state: &mut State<'_>,
@@ -242,8 +244,8 @@ impl Queue {
                 break;
             }
             match ready_item.pack {
-                // This item shares a record with other items. Deleting the item does not read its body, so the item
-                // costs one record of the budget and no bytes.
+                // This item shares a stored record with other items. Deleting the item does not read its body, so
+                // charge `budget` for one record and for no bytes.
                 Some(_) => budget.spend(1),
                 None => {
                     let item = self.item(state, ready_item.number)?;
@@ -262,8 +264,8 @@ impl Queue {
         Ok(discarded)
     }
 
-    /// Moves `leased_from`, where scans for leased items start, past an item whose lease has ended. Does nothing unless
-    /// `leased_from` points at that item.
+    /// Call this when the lease of item `number` has ended. Scans for leased items start at the item `leased_from`. If
+    /// that is this item, moves `leased_from` to the next item.
     pub fn advance_lease_scan_start(&mut self, number: u64) {
         if self.header.leased_from == number {
             self.header.leased_from = number + 1;

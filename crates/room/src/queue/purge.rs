@@ -14,7 +14,7 @@ use crate::state::State;
 use crate::transaction::{Apply, ApplyError, Target};
 use crate::{Outcome, TableError, TableReads};
 
-/// Discards up to `max_items` waiting items.
+/// Command that discards up to `max_items` items that are waiting for delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PurgeItems {
     pub room: RoomUid,
@@ -57,7 +57,8 @@ impl Apply for PurgeItems {
         let revision = match purged {
             0 => state.revision(room)?,
             _ => {
-                // Before feature level 2, a purge does not delete the message ids of the purged items.
+                // Delete the purged items' message ids, which serve for deduplication. While the cluster is below
+                // feature level 2, a purge keeps those ids.
                 if state.level >= FeatureLevel(2) {
                     queue.delete_message_ids_of_items(state, &by_time)?;
                 }
@@ -69,9 +70,9 @@ impl Apply for PurgeItems {
     }
 }
 
-/// Returns the send time and number of each item that [`Queue::discard`] may delete within its byte budget. The caller
-/// needs the send times to find and delete the items' message ids. Returns an empty list if the queue stores no message
-/// ids.
+/// Returns the send time and number of each item in `ready`, up to the byte limit at which [`Queue::discard`] stops
+/// deleting. The caller needs the send times to delete the items' message ids from the deduplication records. Returns
+/// an empty list if the queue stores no message ids.
 fn send_times_of_items_to_purge(
     state: &State<'_>,
     queue: &Queue,
@@ -86,17 +87,17 @@ fn send_times_of_items_to_purge(
             break;
         }
         let item = reader.read_ready_item(state, queue, ready_item)?;
-        // Count bytes in the same way as `discard`. Items that share a record (a pack) count as 0 bytes, because
-        // `ready_items` already limited their total size.
+        // Count bytes in the same way as `discard`. An item that shares a record (a pack) with other items counts as 0
+        // bytes, because `ready_items` has already limited the total size of such items.
         bytes += if ready_item.pack.is_none() { item.item.len() } else { 0 };
         sent.push((item.send_time, ready_item.number));
     }
     Ok(sent)
 }
 
-/// Returns items that wait for an earlier item of their group. If no item waits in a group, returns delayed items. A
-/// purge must delete the waiting items first, because deleting a group's first item would make the next item of the
-/// group ready.
+/// Returns items that wait for an earlier item of their group or, if there are none, delayed items. A purge must delete
+/// the items that wait in groups first. Otherwise deleting a group's first item would make the group's next item ready
+/// for delivery.
 fn grouped_or_delayed_items(state: &State<'_>, queue: &Queue, most: usize) -> Result<Vec<u64>, TableError> {
     let range = match (queue.header.grouped, queue.header.delayed) {
         (0, 0) => return Ok(Vec::new()),

@@ -1,4 +1,4 @@
-//! Records that the client of a consumer's stream started, resumed or disconnected.
+//! Records that the client behind a queue consumer started its delivery stream, resumed it, or disconnected.
 //!
 //! A consumer keeps its leases when its client disconnects, because the client may still resume its session or
 //! acknowledge deliveries by unary calls. The queue only marks the leases as disconnected. If another client starts a
@@ -20,8 +20,8 @@ use crate::{Outcome, TableError};
 /// Maximum number of leases that one command ends.
 const MAX_ENDED_LEASES: usize = 128;
 
-/// Records that a consumer's stream started, resumed or disconnected. The host proposes this command from feature level
-/// 2 on.
+/// Command that records that a consumer's stream started, resumed or disconnected. Hosts propose it only if the
+/// cluster's feature level is 2 or higher.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordStreamEvent {
     pub room: RoomUid,

@@ -87,8 +87,8 @@ impl SendItems {
 /// Several sends of one session, merged into one command.
 ///
 /// Each send was a [`SendItems`] with a single item and no options. The sends arrived in consecutive frames. The
-/// command carries the session id and the sequence number of the first frame. Busy senders mostly send one item at a
-/// time, and one merged command is much cheaper to apply than many small commands.
+/// command carries the session id and the sequence number of the first frame. Merging pays off because even busy
+/// senders mostly send one item at a time, and one merged command is much cheaper to apply than many small commands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MergedSends {
     pub room: RoomUid,
@@ -114,9 +114,9 @@ impl Apply for MergedSends {
     }
 }
 
-/// Finds the duplicates in a send. An item is a duplicate if an earlier item, in this send or a previous one, has the
-/// same message id. Returns the indices of the duplicates, and the item number of the first duplicate's original. The
-/// item number is 0 if the original is in this send.
+/// Finds the duplicates in a send. An item is a duplicate if an earlier item (its original), in this send or a previous
+/// one, has the same message id. Returns the indices of the duplicates. Also returns the item number of the original of
+/// the first duplicate, or 0 if that original is in this send.
 fn find_duplicates(
     state: &State<'_>,
     queue: &Queue,
@@ -211,17 +211,17 @@ impl Queue {
         self.place(state, number, record, not_before)
     }
 
-    /// Drops old items if the queue's overflow policy allows dropping. Returns true if the queue accepts `count` more
-    /// items with `bytes` in total.
+    /// Drops old items to make space, if the queue's overflow policy allows dropping. Returns true if the queue then
+    /// accepts `count` new items with a total size of `bytes`.
     ///
-    /// `budget` limits the number of drops. If the budget runs out while droppable items remain, the queue accepts the
-    /// new items and exceeds its limits. Later sends drop more items.
+    /// `budget` limits the number of items that this call drops. If the budget runs out while more items could be
+    /// dropped, the queue accepts the new items and exceeds its limits. Later sends drop more items.
     ///
-    /// If the queue refused such a send, the drops would be rolled back with the send. A queue far over its limits
-    /// would then repeat the same drops for every send and never shrink.
+    /// Refusing a send when the budget runs out would not work, because the drops would be rolled back with the send. A
+    /// queue far over its limits would then repeat the same drops for every send and never shrink.
     ///
-    /// Accepted sends can grow the queue to twice its byte limit. Beyond that size, the queue refuses a send that adds
-    /// more bytes than the send's drops free.
+    /// The queue can grow in this way to twice its byte limit. Beyond that size, the queue refuses a send that adds
+    /// more bytes than it frees by dropping items.
     pub fn drop_items_to_make_space(
         &mut self,
         state: &mut State<'_>,

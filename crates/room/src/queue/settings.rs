@@ -13,9 +13,9 @@ use crate::codec::{Reader, Writer};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueueState {
     Active,
-    /// Accepts sends but delivers nothing. Leased items can still be settled.
+    /// Accepts sends but delivers nothing. Consumers can still ack or nack the items that they have leased.
     Paused,
-    /// Accepts no sends and delivers nothing. Leased items can still be settled.
+    /// Accepts no sends and delivers nothing. Leased items can still be acknowledged or nacked.
     Closed,
 }
 
@@ -162,7 +162,7 @@ pub struct SettingsPatch {
     pub retention_ms: Option<Option<u64>>,
     pub max_in_flight: Option<u32>,
     pub max_in_flight_per_consumer: Option<u32>,
-    /// `Some(None)` restores the default name.
+    /// `Some(None)` resets the name of the dead-letter queue to the default.
     pub dead_letter_queue: Option<Option<QueueName>>,
 }
 

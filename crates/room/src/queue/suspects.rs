@@ -1,14 +1,14 @@
-//! Isolates suspects: items whose consumer crashed while it held them.
+//! Finds the item that crashes a consumer, by redelivering the suspects one at a time. A suspect is an item that a
+//! consumer held when it crashed.
 //!
 //! A crashed consumer loses all of its deliveries, and any of the delivered items may have caused the crash. The queue
 //! therefore redelivers those items one at a time. If a consumer crashes while it holds a single item, that item is the
 //! cause.
 //!
-//! - A suspect waits in the delayed state, and the queue's header record lists the suspect.
+//! - The queue keeps a suspect among its delayed items, and lists it in the queue's header record.
 //! - A streaming consumer receives a suspect only while the consumer holds no other delivery.
-//! - A unary receive call gets a suspect only if no other call under the same consumer name holds a suspect. Those
-//!   other calls may hold ordinary items, because the calls can come from threads of one worker, or from workers that
-//!   share a name.
+//! - A unary receive call gets a suspect only if no other call under the same consumer name holds a suspect. Ordinary
+//!   items held under that name do not prevent this, because several threads or workers may share the name.
 //! - If no idle consumer receives a suspect before the suspect's delay ends, the suspect becomes ready for all
 //!   consumers.
 
@@ -25,7 +25,7 @@ use crate::state::State;
 /// items beyond this limit become ready immediately.
 pub(crate) const MAX_SUSPECTS: usize = 128;
 
-/// An item that may have crashed its consumer, as listed in the queue header.
+/// An element of the queue header's list of items that may have crashed their consumer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Suspect {
     pub priority: u8,
@@ -68,8 +68,8 @@ impl Queue {
     }
 
     /// Returns the next item to deliver among the items suspected of crashing a consumer, and removes that item from
-    /// the delayed index. Returns `None` if a ready item has a higher priority. Discards suspected items that have
-    /// expired.
+    /// the index of delayed items. Returns `None` if a ready item has a higher priority than the next suspected item.
+    /// Discards suspected items that have expired.
     pub fn take_next_crash_suspect(&mut self, state: &mut State<'_>) -> Result<Option<(ReadyItem, Item)>, TableError> {
         while let Some(Suspect { priority, item: number }) = self.header.suspects.first().copied() {
             if self.header.priorities_with_ready_items().next().is_some_and(|(ready, _)| ready > priority) {
@@ -89,8 +89,8 @@ impl Queue {
         Ok(None)
     }
 
-    /// Among the items suspected of crashing a consumer, discards the oldest of the lowest priority. Returns false if
-    /// there is none.
+    /// Discards one of the items that are suspected of crashing a consumer. Chooses the item with the lowest priority,
+    /// and the oldest in case of a tie. Returns false if no item is suspected.
     pub fn discard_lowest_priority_crash_suspect(
         &mut self,
         state: &mut State<'_>,

@@ -7,8 +7,8 @@ use crate::keys::Keys;
 use crate::state::load;
 use crate::{CommitSpan, TableError, TableReads};
 
-/// Returns the oldest stored commit whose last revision is at least `revision`. `revision` belongs to that commit unless
-/// it is below the commit's first revision.
+/// Returns the oldest stored commit whose last revision is at least `revision`. The returned commit either contains
+/// `revision` or starts after it.
 pub fn first_commit_ending_at_or_after(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -17,7 +17,8 @@ pub fn first_commit_ending_at_or_after(
 ) -> Result<Option<CommitSpan>, TableError> {
     let keys = Keys::new(group);
     let Some(summary) = load::<SpanSummary>(reads, &keys.commit_summary_key(room))? else { return Ok(None) };
-    // Start after the deleted records, to avoid reading their RocksDB tombstones.
+    // The commit records up to `trimmed_to` have been deleted. Start the scan after them, to avoid reading their
+    // RocksDB tombstones.
     let after = Revision(revision.0.saturating_sub(1)).max(summary.trimmed_to);
     spans::commits_ending_after_revision(reads, &keys, room, after).next().transpose()
 }

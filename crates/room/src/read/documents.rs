@@ -1,4 +1,5 @@
-//! Reads the headers, clocks, paths and replica-local content of documents.
+//! Reads the headers, Yjs clocks and paths of documents. Also reads their content, which each replica stores and
+//! compacts by itself.
 
 use bytes::{Bytes, BytesMut};
 use conclave_types::{
@@ -162,7 +163,8 @@ pub fn document_clock(
 
 /// True if the client's state vector `copy` comes from a document that used to be at this path. That earlier document
 /// may have been renamed, deleted, or deleted with its room. Always false if `copy` shares a Yjs client id with the
-/// document now at this path. Client ids below 1,000 are ignored, because many documents may share them.
+/// document now at this path. Client ids below 1,000 are ignored: many documents may use the same small ids, so these
+/// do not identify a document.
 pub fn is_copy_of_former_document(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -188,8 +190,9 @@ pub fn is_copy_of_former_document(
     Ok(false)
 }
 
-/// True if the document at `path` is no longer the document that a client saw when it watched `path` up to revision
-/// `up_to`. Always false if the room has no record of a document that was deleted from `path` or renamed away from it.
+/// True if the document at `path` is not the one that was there at revision `up_to`, the last revision that a watching
+/// client saw. Always false unless the room has a record of a document that was deleted from `path` or renamed away
+/// from it.
 ///
 /// The room keeps a limited history of document creations, renames and deletions. This function ignores changes that
 /// are no longer in that history.
@@ -201,8 +204,8 @@ pub fn watched_document_was_replaced(
     up_to: Revision,
 ) -> Result<bool, TableError> {
     let (keys, present) = (Keys::new(group), document(reads, group, room, path)?);
-    // Renaming a document also updates the document's revision. If the revision is at most `up_to`, the document was
-    // therefore already at this path at `up_to`.
+    // A document's revision changes on every rename. So if the revision is at most `up_to`, the document has not been
+    // renamed since then, and was already at this path at `up_to`.
     if present.as_ref().is_some_and(|present| present.revision <= up_to) {
         return Ok(false);
     }
@@ -214,8 +217,9 @@ pub fn watched_document_was_replaced(
     let range = keys.path_change_key_range_after(room, remembered_from);
     for pair in reads.scan(&range.start, &range.end) {
         let ChangeRecord { document, change, .. } = ChangeRecord::decode(pair?.1)?;
-        // Find the first creation, rename or deletion at this path after `up_to`. If a document arrived, the path was
-        // empty at `up_to`. If a document left, that document was the one at the path at `up_to`.
+        // Find the first creation, rename or deletion at this path after revision `up_to`. If that change brought a
+        // document to the path, the path was empty at `up_to`. If that change took a document away, the path held that
+        // document at `up_to`.
         match &change {
             PathChange::Created { path: to } | PathChange::Renamed { to, .. } if to == path => return Ok(true),
             PathChange::Deleted { path: from } | PathChange::Renamed { from, .. } if from == path => {
@@ -243,8 +247,8 @@ fn records_of_documents_formerly_at_path<'a>(
 }
 
 /// Returns this replica's stored updates after revision `after`, oldest first, up to `limit` and `max_bytes`. Returns
-/// at least one update if any exists. Compaction may have removed the updates up to `kept_from` in the document's
-/// [`local_header`]. The result has no gap if `after` is at least `kept_from`.
+/// at least one update if any exists. The document's [`local_header`] holds a revision `kept_from`, and compaction may
+/// have removed the updates up to that revision. If `after` is below `kept_from`, the result may therefore have a gap.
 pub fn document_updates(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -275,7 +279,8 @@ pub fn document_updates(
     Ok(updates)
 }
 
-/// Returns a document's compaction state on this replica, or `None` before the first document compaction.
+/// Returns this replica's record of its last compaction of a document, or `None` if the replica has never compacted the
+/// document.
 pub fn local_header(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -305,8 +310,8 @@ pub fn compacted_document(
     Ok(Some(base.freeze()))
 }
 
-/// Returns up to `limit` document creations, renames and deletions after a revision, oldest first. Changes up to
-/// [`newest_dropped_document_change`] are no longer stored.
+/// Returns up to `limit` document creations, renames and deletions after a revision, oldest first. Changes up to the
+/// revision that [`newest_dropped_document_change`] returns are no longer stored.
 pub fn document_changes(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

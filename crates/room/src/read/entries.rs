@@ -1,6 +1,7 @@
 //! Reads a room's key-value state and its changes.
 //!
-//! An entry counts as absent once the applied clock has reached its expiry time, even if it is still stored.
+//! An entry counts as absent from its expiry time on, even if it is still stored. The current time is the highest
+//! timestamp of any applied log entry.
 
 use conclave_types::{EntryKey, GroupId, KeyPrefix, KeySelector, ParticipantName, Revision, RoomUid, Timestamp};
 
@@ -11,7 +12,8 @@ use crate::keys::Keys;
 use crate::state::load;
 use crate::{Entry, EntryChange, StateHeader, TableError, TableReads};
 
-/// Maximum number of expired or unwanted records that one read skips. The limit bounds the duration of a read.
+/// Maximum number of records that one read skips because they have expired or were not asked for. The limit bounds the
+/// duration of a read.
 const MAX_SKIPPED_RECORDS: usize = 1_024;
 
 /// The key-value state of one room. `reads` must be a snapshot.
@@ -51,13 +53,13 @@ pub struct StoredEntryChange {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChangePage {
     pub changes: Vec<StoredEntryChange>,
-    /// The page contains all requested changes up to this revision. On the last page, this is the room's revision in
-    /// the snapshot.
+    /// The page contains all requested changes up to this revision. On the last page, this is the room's latest
+    /// revision in the storage snapshot that was read.
     pub read_to: Revision,
 }
 
 impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
-    /// Returns `None` if the room does not exist or is being deleted.
+    /// Opens a view of a room's key-value state. Returns `None` if the room does not exist or is being deleted.
     pub fn open(reads: &'a R, group: GroupId, room: RoomUid) -> Result<Option<Self>, TableError> {
         Ok(revision(reads, group, room)?.map(|revision| StateView { reads, keys: Keys::new(group), room, revision }))
     }
@@ -137,8 +139,8 @@ impl<'a, R: TableReads + ?Sized> StateView<'a, R> {
 }
 
 impl ReadLimits {
-    /// True if a read must stop before its next record. `bytes` includes the size of the next record. `scanned` and
-    /// `found` count only the earlier records.
+    /// True if a read has reached one of its limits and must stop before the next record. `scanned` and `found` count
+    /// the records read and the results found so far. `bytes` already includes the size of the next record.
     fn must_stop_before_next_record(&self, scanned: usize, found: usize, bytes: usize) -> bool {
         scanned > 0 && (found >= self.count || bytes > self.bytes || scanned - found >= MAX_SKIPPED_RECORDS)
     }

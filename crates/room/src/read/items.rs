@@ -1,8 +1,8 @@
 //! Reads the items of a queue by state: ready, in flight, delayed, or waiting in a group.
 //!
 //! Several items can share one record, called a pack. An item in a pack has no key of its own in the ready or in-flight
-//! index. This module computes the index key that the item would have outside a pack. With these computed keys, all
-//! items of one state sort in one order, and one kind of page cursor covers them all.
+//! index. This module computes the index key that the item would have outside a pack. Packed and unpacked items can
+//! then be listed together in key order, with one kind of page cursor.
 
 use std::iter::Peekable;
 
@@ -67,8 +67,8 @@ impl ItemView {
 /// A page of items, and the cursor of the page's last item, after which the next page starts.
 pub type ItemsPage = (Vec<ItemView>, Option<Vec<u8>>);
 
-/// An item's key and value in the index of its state, such as the index of ready items. An item in a pack (a record
-/// shared by several items) is not stored in the index, so its key and value are computed.
+/// An item's key and value in the index for the item's state, such as the index of ready items. An item that shares its
+/// record (a pack) with other items has no stored index entry, so its key and value are computed.
 struct IndexEntry {
     key: Bytes,
     value: Bytes,
@@ -94,8 +94,8 @@ impl IndexEntry {
 
 type IndexEntries<'r> = Box<dyn Iterator<Item = Result<IndexEntry, TableError>> + 'r>;
 
-/// Returns a page of a queue's items in one state, starting after the position `after`, with at most `limit` items and
-/// about `max_bytes`. Also returns the position of the last item.
+/// Returns a page of those items of a queue that have the status `place`. The page starts after the position `after`,
+/// and holds at most `limit` items and about `max_bytes`. Also returns the position of the page's last item.
 pub fn items(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -158,8 +158,8 @@ pub fn item(
     }
 }
 
-/// Looks for a ready or leased item in the packs (records shared by several items). Scans at most 128 packs: those that
-/// could contain the item's number.
+/// Looks for a ready or leased item in the packs (records that each hold several items). Scans only the packs whose
+/// range of item numbers could include `number`, which are at most 128.
 fn find_item_in_packs(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -194,7 +194,8 @@ fn key_range_of_items_in_state(
     }
 }
 
-/// Iterates over the items in one state, in index order, starting after the position `after`.
+/// Iterates over the items whose state is `place`, in the order of that state's index. Starts after the index position
+/// `after`, if given.
 fn standing<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: &Keys,
@@ -223,8 +224,8 @@ fn standing<'r>(
     Box::new(Merged { one: keyed.peekable(), other: packed.peekable() })
 }
 
-/// Iterates over the items in one state that are stored in packs (records shared by several items). Starts at the index
-/// key `from`, or at the first item if `from` is empty.
+/// Iterates over the items that have the status `place` and are stored in packs (records shared by several items).
+/// Starts at the index key `from`, or at the first item if `from` is empty.
 fn packed<'r>(
     reads: &'r (impl TableReads + ?Sized),
     keys: Keys,
@@ -233,9 +234,9 @@ fn packed<'r>(
     place: ItemStatus,
     from: Vec<u8>,
 ) -> IndexEntries<'r> {
-    // Work out the item number to start at: the number in the cursor `from`, or 0 if the cursor lies before the
-    // relevant keys. Items in packs always have the lowest priority, so in the ready index only the keys of priority 0
-    // are relevant.
+    // Work out the item number to start at. It is the number in the cursor `from`, or 0 if the cursor sorts before
+    // `first_of_place`. Items that share a record (a pack) always have the lowest priority, 0. So for ready items,
+    // `first_of_place` is the first key of priority 0.
     let first_of_place = match place {
         ItemStatus::Ready => keys.ready(room, queue, 0, 0),
         ItemStatus::InFlight => keys.in_flight(room, queue, 0),
@@ -274,8 +275,8 @@ pub(super) fn oldest_undelivered_item_without_options(
     Ok(first.and_then(|standing| standing.packed))
 }
 
-/// Returns the items in the given state from one pack (a record shared by several items), starting at item number
-/// `next`.
+/// Returns those items of one pack (a record shared by several items) that have the status `place` and an item number
+/// of at least `next`.
 fn index_entries_of_pack(
     reads: &(impl TableReads + ?Sized),
     keys: &Keys,
@@ -358,8 +359,8 @@ fn view(number: u64, place: ItemStatus, item: Item, key: &[u8], value: Bytes) ->
     })
 }
 
-/// Returns the unexpired deliveries that a participant's consumer holds, starting after item number `after`. Stops once
-/// the total size of the returned items reaches `max_bytes`.
+/// Returns the unexpired deliveries that are leased to one consumer of a participant, starting after item number
+/// `after`. Stops once the total size of the returned items reaches `max_bytes`.
 #[expect(clippy::too_many_arguments, reason = "a queue, a consumer, and where to go on")]
 pub fn held(
     reads: &(impl TableReads + ?Sized),

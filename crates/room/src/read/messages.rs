@@ -32,8 +32,9 @@ pub struct MessageLogView {
     pub retention: MessageRetention,
 }
 
-/// Returns the messages after a revision, oldest first, up to `limit` and `max_bytes`, but at least one if any exists.
-/// Trimmed messages (see [`message_log`]) are skipped silently.
+/// Returns the messages after the revision `after`, oldest first. Returns at most `limit` messages and `max_bytes`
+/// bytes, but always the first message if there is one. Silently skips messages that were deleted because of retention
+/// limits (see [`message_log`]).
 pub fn messages(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -43,7 +44,8 @@ pub fn messages(
     max_bytes: usize,
 ) -> Result<Vec<StoredMessage>, TableError> {
     let keys = Keys::new(group);
-    // Start the scan after the messages that retention has deleted, to avoid reading their RocksDB tombstones.
+    // Start the scan after the old messages that the room's retention limits have removed, to avoid reading their
+    // RocksDB tombstones.
     let after = after.max(log(reads, &keys, room)?.trimmed_to);
     let range = keys.messages_after(room, after);
     let (mut messages, mut bytes) = (Vec::new(), 0usize);

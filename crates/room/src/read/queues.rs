@@ -27,7 +27,7 @@ pub struct QueueView {
     /// Number of items that may have crashed their consumer. These items count as delayed, but an idle consumer may
     /// receive them before their delay ends.
     pub suspects: u64,
-    /// Number of items that wait for an earlier item of their group.
+    /// Number of items that cannot be delivered until an earlier item with the same group name has left the queue.
     pub grouped: u64,
     /// Bytes of all items.
     pub bytes: u64,
@@ -52,12 +52,13 @@ impl QueueView {
     }
 }
 
-/// Statistics of a queue other than its sizes.
+/// Statistics of a queue, such as its rates and the send time of its oldest ready item. Excludes the queue's own item
+/// counts and size in bytes.
 #[derive(Debug, Clone, PartialEq)]
 pub struct QueueStats {
     /// Send time of the oldest ready item.
     pub oldest: Option<Timestamp>,
-    /// Items per second in the last complete 10-second window.
+    /// Items sent per second, in the last complete 10-second measuring period.
     pub sent_rate: f64,
     pub delivered_rate: f64,
     pub acked_rate: f64,
@@ -96,8 +97,8 @@ pub(super) fn find(
     Ok(named(reads, keys, room, &keys.queue_header(room, number))?.map(|header| (number, header)))
 }
 
-/// Returns a queue's statistics: the send time of the oldest ready item, the items per second, and the number of dead
-/// letters. `clock` must not be earlier than the shard's clock.
+/// Returns a queue's statistics: the send time of the oldest ready item, the rates in items per second, and the number
+/// of dead letters. `clock` is the current time, and must not be earlier than the shard's clock.
 pub fn queue_stats(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -143,8 +144,8 @@ pub fn held_by(
     Ok(find_consumer(reads, group, room, name, consumer)?.map_or(0, |record| record.leased))
 }
 
-/// Returns whether a consumer may receive an item that is suspected of having crashed a consumer. The answer differs
-/// between streams and unary receive calls.
+/// Returns whether a consumer may receive an item that is suspected of having crashed a consumer. A consumer that holds
+/// no leases always may. Any other consumer may only through a unary call, and only if it holds no such item yet.
 pub fn may_receive_suspect(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,
@@ -217,8 +218,9 @@ pub fn list_queues(
     Ok(queues)
 }
 
-/// Returns the queues that changed after a revision, each with the revision of its last change, ordered by that
-/// revision. Deleted queues are included for at least ten minutes.
+/// Returns the queues that changed after the revision `after`. Each queue comes with the revision of its last change,
+/// and the list is sorted by that revision. A deleted queue is still listed for at least ten minutes after its
+/// deletion.
 pub fn queues_changed_after(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

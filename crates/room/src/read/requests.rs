@@ -1,12 +1,12 @@
-//! Reads the outcomes that are stored for retried requests.
+//! Reads the outcomes of earlier requests, which the room stores so that it can answer retries.
 
 use conclave_types::{DocumentPath, GroupId, ParticipantName, ProjectId, RoomUid};
 
 use crate::keys::Keys;
 use crate::{Outcome, TableError, TableReads, request};
 
-/// Returns the stored outcome of a push with this request id, so the caller can detect a retry before building the
-/// update. Returns `None` if there was no such push or its outcome has expired.
+/// Returns the stored outcome of an earlier push of a document update with this request id. The caller can thus detect
+/// a retry before it builds the update. Returns `None` if there was no such push or its outcome has expired.
 pub fn stored_outcome_of_push(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -1,4 +1,5 @@
-//! Reads room keys. The caller must check, in the same view of the tables, that the room is not deleted.
+//! Reads room keys (credentials for one room). The caller must check that the room is not deleted, using the same
+//! snapshot of the store.
 
 use conclave_types::{GroupId, RoomKeyNumber, RoomUid, Timestamp};
 
@@ -16,7 +17,7 @@ pub struct RoomKeyView {
     pub scopes: Vec<String>,
 }
 
-/// Returns a stored key, even if it has expired.
+/// Returns a stored room key (a credential for one room), even if it has expired.
 pub fn room_key(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

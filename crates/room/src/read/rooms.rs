@@ -82,9 +82,9 @@ pub fn revision(
 
 /// Returns up to `limit` rooms of a project, ordered by hash slot and name, starting after the position `after`.
 ///
-/// The key of a room name starts with the hash slot, followed by the project. The scan therefore seeks to the project's
-/// keys in each slot, and skips the rooms of other projects. The cost depends only on the number of slots in the shard
-/// and the number of rooms returned.
+/// Rooms are stored under keys that start with the hash slot, followed by the project. The scan therefore seeks to the
+/// project's keys in each slot, and skips the rooms of other projects. The cost depends only on the number of slots in
+/// the shard and the number of rooms returned.
 pub fn list_rooms(
     reads: &(impl TableReads + ?Sized),
     group: GroupId,

@@ -16,13 +16,13 @@ pub struct VersionView {
     pub create_time: Timestamp,
     /// Time of the document's last change before this version.
     pub change_time: Timestamp,
-    /// `None` if the host created the version automatically.
+    /// The participant that created the version, or `None` if the host created it automatically.
     pub author: Option<ParticipantName>,
     pub label: String,
     /// True if the host created the version automatically, without a user's request. Old automatic versions may be
     /// deleted.
     pub automatic: bool,
-    /// Size of the leader's copy of the document when the version was created.
+    /// Size of the document in bytes, as stored on the leader when the version was created.
     pub bytes: u64,
     /// Number of updates pushed before this version.
     pub updates: u64,

@@ -2,9 +2,9 @@
 //!
 //! If data remains after a step, the next step is scheduled after all timers that are already due. Deleting a large
 //! room therefore does not delay lease expiry in other rooms. The room's header record is deleted last, because that
-//! record marks the room as being deleted. The shard remembers each of the room's documents as deleted, to recognise
-//! clients that still have a copy ([`crate::document::former`]). Document data that is local to a replica is removed
-//! separately, by [`crate::local::sweep`]. Invariant: once the header record is deleted, no replicated key and no timer
+//! record marks the room as being deleted. The shard keeps a note of each deleted document, to recognise clients that
+//! still have a copy of it ([`crate::document::former`]). Each replica removes its unreplicated document data
+//! separately, in [`crate::local::sweep`]. Invariant: once the header record is deleted, no replicated key and no timer
 //! of the room is left.
 
 use conclave_types::{DocumentPath, FeatureLevel, RoomUid, Timestamp, YjsClient};
@@ -21,15 +21,15 @@ use crate::session::SessionRecord;
 use crate::state::State;
 use crate::{TableError, TableReads, Tables};
 
-/// Maximum number of keys that one `Advance` command deletes from one deleted room. This number is three quarters of
-/// the command's usual work limit, which leaves a quarter for other timers.
+/// Maximum number of keys that one `Advance` command (a run of due timers) deletes from one deleted room. This is three
+/// quarters of the number of records that the command may usually change, which leaves a quarter for other timers.
 const STEP_KEYS: usize = 384;
 /// Maximum number of documents that one purge step processes.
 const STEP_DOCUMENTS: usize = 32;
-/// Limit on the Yjs client ids that one purge step reads. At the limit, the step finishes the current document and
-/// stops.
+/// Limit on the Yjs client ids that one step of purging a deleted room reads. At the limit, the step finishes the
+/// current document and stops.
 const STEP_CLIENTS: usize = 4_096;
-/// Maximum bytes of values that one step reads.
+/// Maximum total size of the stored values that one step of purging a deleted room reads.
 const STEP_BYTES: usize = 4 << 20;
 
 pub(crate) fn purge(
@@ -64,8 +64,8 @@ pub(crate) fn purge(
 #[derive(Default)]
 struct Step {
     to_delete: Vec<KeyToDelete>,
-    /// Documents that this step removes. The room stores their Yjs client ids, to recognise a client that still has a
-    /// copy of a removed document.
+    /// Documents that this step removes. Their Yjs client ids stay stored, so that a client's old copy of a removed
+    /// document can be recognised.
     documents: Vec<PurgedDocument>,
     /// Item counts of the removed queues.
     backlog: Backlog,
@@ -79,17 +79,17 @@ struct PurgedDocument {
     clients: Vec<YjsClient>,
 }
 
-/// A key to remove, and the timers to cancel together with its record.
+/// A storage key to delete, and the timers that belong to the key's record and must be cancelled with it.
 type KeyToDelete = (Vec<u8>, Vec<(Timestamp, Due)>);
 
 fn next_purge_step(state: &State<'_>, room: RoomUid, most: usize) -> Result<Step, TableError> {
     let range = state.keys.room_data(room);
     // At feature level 1, some replicas may still run release 0.1.0, and all replicas must delete the same keys in each
-    // step. So at that level, behave like 0.1.0: do not remember deleted documents, and do not limit the documents per
-    // step.
+    // purge step. So at that level, behave like 0.1.0: keep no record of the deleted documents, and do not limit the
+    // number of documents per step.
     let remembers_documents = state.level >= FeatureLevel(2);
-    // Keep the room's labels record until the last document is removed. The labels record holds the project and room
-    // name, which form the key under which each deleted document is remembered.
+    // Keep the room's labels record until the last document is removed. The shard records each removed document as
+    // deleted, under a key that contains the project and the room name. The labels record supplies those two values.
     let from = if remembers_documents { key_after(state.keys.room_labels_key(room)) } else { range.start };
     let (mut step, mut bytes, mut clients_read) = (Step::default(), 0, 0);
     for pair in state.overlay.scan(&from, &range.end) {

@@ -1,4 +1,5 @@
-//! Creates a room key. The key is valid immediately, unless it has an invite that must be redeemed first.
+//! Creates a room key. The key is valid immediately, unless it is created with an invite. In that case the key becomes
+//! valid when the invite is redeemed.
 
 use conclave_types::limits::MAX_ROOM_KEYS;
 use conclave_types::{ParticipantName, RoomKeyNumber, RoomUid};
@@ -19,23 +20,23 @@ pub struct CreateRoomKey {
     pub format: RoomKeyFormat,
     /// The key's lifetime; `None` if the key does not expire.
     pub ttl_ms: Option<u64>,
-    /// True to delete the participant's other keys that have the same prefix.
+    /// True to delete the participant's other room keys whose text starts with the same prefix (`format.prefix`).
     pub replace: bool,
     pub invite: Option<InviteSettings>,
 }
 
-/// Settings of an invite. The key's creator gets the invite instead of the key, and the invite can later be redeemed
-/// for the key.
+/// Settings of an invite. With these settings, the caller that creates a room key gets an invite instead of the key.
+/// The invite can later be exchanged for the key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InviteSettings {
     pub prefix: String,
-    /// The time in which the invite can be redeemed.
+    /// Time for which the invite can be redeemed after its creation.
     pub ttl_ms: u64,
 }
 
 impl Apply for CreateRoomKey {
-    /// Returns the room and the participant. Including the participant ensures that a reused request id never returns
-    /// another participant's key.
+    /// Returns the room and the participant, which together identify the target of this request. Because the
+    /// participant is included, a request that reuses a request id never gets another participant's key.
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.participant.as_bytes())
     }

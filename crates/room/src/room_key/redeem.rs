@@ -1,4 +1,4 @@
-//! Exchanges an invite for its room key. Only the first exchange succeeds.
+//! Exchanges an invite for the room key that the invite stands for. Each invite can be exchanged only once.
 
 use conclave_types::{RoomKeyNumber, RoomUid};
 
@@ -17,8 +17,8 @@ pub struct RedeemInvite {
 }
 
 impl Apply for RedeemInvite {
-    /// Includes the invite's number. A retry gets a stored outcome only if its target matches, so the holder of one
-    /// invite never gets the outcome of another invite.
+    /// Returns the room and the invite's number. A retry gets the stored outcome of its request id only if both match,
+    /// so the holder of one invite never gets the outcome of another invite.
     fn target(&self) -> Target<'_> {
         Target::RoomKey(self.room, self.number)
     }

@@ -21,8 +21,8 @@ pub struct PutSecret {
 }
 
 impl Apply for PutSecret {
-    /// Returns the room and the secret's name, which a retry must repeat. The value is left out, because the leader
-    /// encrypts the same value to different bytes on each retry.
+    /// Returns the room and the secret's name, which must be the same in a retry with the same request id. The secret's
+    /// value is not compared, because the leader encrypts the same value to different bytes on each retry.
     fn target(&self) -> Target<'_> {
         Target::Child(self.room, self.name.as_bytes())
     }

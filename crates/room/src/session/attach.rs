@@ -1,19 +1,20 @@
 //! Attaches a client to a session that it resumes, and fences off the session's older streams.
 //!
-//! A session may have no stored record for two reasons: the session expired, or it never sent a durable frame. The
-//! issue time of the client's resume token (`issued`) tells the two cases apart:
+//! A session may have no stored record for two reasons: the session expired, or it never sent a write (a durable
+//! frame). The issue time of the client's resume token (`issued`) tells the two cases apart:
 //!
-//! - An attach counts as activity, so a session record lives for at least 10 minutes after the token's issue time.
+//! - The attach that issued the token renewed the session. So if the session had a record, the record lives for at
+//!   least 10 minutes after the token's issue time.
 //! - If the token is younger than 10 minutes and there is no record, the session never had a record and lost no
 //!   outcome. The attach then creates a record, to fence off frames of the old stream that may still be in transit.
 //!
-//! The reasoning above holds only if the token was issued no later than the log entry that attached the session. A new
-//! session has no such entry, so the log entry with its first durable frame is the limit instead. An issue time that is
-//! late by up to [`ISSUED_SLACK_MS`] is tolerated.
+//! The reasoning above holds only if the token's issue time is no later than the timestamp of the log entry that
+//! attached the session. A new session has no such entry, so the entry that holds its first durable frame takes that
+//! role. The issue time may exceed the timestamp by up to [`ISSUED_SLACK_MS`].
 //!
 //! The client gets its new token in the Welcome reply. If that reply is lost, the client retries the attach with its
-//! old token. An old token therefore stays valid until a newer stream has sent a durable frame. Each attach with a
-//! valid token takes over the session and ends the older streams.
+//! old token. An old token therefore stays valid until the client has sent a durable frame (a write) on a newer stream.
+//! Each attach with a valid token takes over the session and ends the older streams.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{AttachmentNumber, ParticipantName, RoomUid, SessionId, Timestamp};
@@ -34,12 +35,12 @@ pub struct AttachSession {
     pub room: RoomUid,
     pub session: SessionId,
     pub owner: ParticipantName,
-    /// Number of the stream for which the client's resume token was issued.
+    /// Identifies the stream of the session on which the client received its resume token.
     pub presented: AttachmentNumber,
     /// Issue time of the client's resume token, on the shard's clock.
     pub issued: Timestamp,
-    /// True if the client has sent durable frames that got no reply. The outcomes of those frames are lost when the
-    /// session expires. In that case the client gets an error instead of a new session.
+    /// True if the client has sent durable frames that got no reply. If the session has expired, the outcomes of those
+    /// frames are lost. The client then gets an error instead of a new session.
     pub unacknowledged: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Deletes a session and its stored outcomes after 10 minutes without a durable frame.
+//! Deletes a session and its stored outcomes once its client has sent no write through the Raft log (a durable frame)
+//! for 10 minutes.
 
 use conclave_types::limits::SESSION_EXPIRY_MS;
 use conclave_types::{RoomUid, SessionId, Timestamp};

@@ -2,11 +2,13 @@
 //! outcome for retries.
 //!
 //! If the command in the frame is refused, the refusal is stored like any other outcome, so a resent frame gets the
-//! same refusal. Nothing is stored if the frame itself is refused, which has these causes:
+//! same refusal. The frame itself can also be refused, before its command runs, and then nothing is stored. This
+//! happens in these cases:
 //!
 //! - A newer stream has taken over the session.
 //! - The session belongs to another participant.
-//! - The frame's sequence number is invalid, or is old and has no stored outcome (`NotApplied`).
+//! - The frame's sequence number is invalid (`NotApplied`).
+//! - The session has already passed the frame's sequence number, and has no stored outcome for it (also `NotApplied`).
 //! - The room was deleted.
 
 use super::{SessionRecord, kept};
@@ -25,8 +27,8 @@ pub(crate) fn run(state: &mut State<'_>, frame: SessionFrame, operation: Operati
         Some(record) if frame.attachment < record.attachment => Ok(Outcome::Refused(Refusal::Superseded)),
         Some(record) if frame.sequence <= record.last => repeat(state, frame, record),
         Some(_) => apply_new_frame(state, frame, operation),
-        // Refuse an invalid first frame. Sequence numbers start at 1, and a frame cannot acknowledge its own reply or a
-        // later one.
+        // The session has no record yet, so this is its first frame. Refuse the frame if its sequence number is 0, or
+        // if it acknowledges its own reply or a later one.
         None if frame.sequence <= frame.acknowledged => Ok(Outcome::Refused(Refusal::NotApplied)),
         None => apply_new_frame(state, frame, operation),
     }

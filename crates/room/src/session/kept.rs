@@ -20,9 +20,11 @@ pub(crate) struct StoredOutcomeRange {
     pub count: u32,
 }
 
-/// Outcomes of one session in the log entry being applied. They are stored under one key when the entry ends.
+/// Outcomes of one session's commands in the log entry that is being applied. Once the whole entry is applied, they are
+/// stored together under one key.
 ///
-/// The outcomes are encoded into one buffer, because most entries have hundreds of outcomes of a few bytes each.
+/// The outcomes are encoded into one shared buffer, to avoid many small allocations. Most log entries have hundreds of
+/// outcomes of a few bytes each.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct CurrentEntryOutcomes {
     encoded: Writer,
@@ -31,7 +33,8 @@ pub(crate) struct CurrentEntryOutcomes {
 }
 
 impl CurrentEntryOutcomes {
-    /// Appends an outcome. `sequence` must be higher than all sequence numbers added before.
+    /// Appends the outcome of the frame numbered `sequence`. That number must be higher than all sequence numbers added
+    /// before.
     pub fn push(&mut self, sequence: Sequence, outcome: &Outcome) -> Result<(), TableError> {
         self.encoded.varint(sequence.0 - self.last().0);
         let outcome = self.encoded.write_with_length_prefix(|writer| stored_outcome::write(outcome, writer))?;

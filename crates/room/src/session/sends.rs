@@ -17,12 +17,12 @@ use crate::state::{Actor, State};
 use crate::{Command, Operation, Origin, Outcome, SessionFrame, TableError};
 
 pub(crate) struct Sends {
-    /// Session frame of the first send in this series.
+    /// The session frame that carried the first of these consecutive sends.
     frame: SessionFrame,
     room: RoomHeader,
     record: SessionRecord,
     queue: Queue,
-    /// All of the session's outcomes in the current log entry, including the outcomes of commands before this series of
+    /// Outcomes of all of the session's commands in the current log entry, including the commands before this series of
     /// sends.
     outcomes: CurrentEntryOutcomes,
 }
@@ -55,7 +55,7 @@ impl SendWithoutOptions<'_> {
 impl Sends {
     /// Starts a series of sends that are applied in one step. Returns `None` in any of these cases:
     ///
-    /// - `command` is not a send of items without options.
+    /// - `command` is anything other than a send whose items have no options.
     /// - `command` could be refused.
     /// - `command` is a single send, and the `next` command cannot join the series.
     pub fn begin(
@@ -101,12 +101,13 @@ impl Sends {
             && frame.sequence.0.checked_add(frames as u64).is_some()
             && *queue == self.queue.header.name
             // Watchers get one change event for the whole series of sends, and that event names only one participant.
-            // All the sends must therefore have the same sender.
+            // Every send in the series must therefore come from the session's owner.
             && *sender == self.frame.owner
             && self.queue.has_space_for(items.len() as u64, items.iter().map(|item| item.len() as u64).sum())
     }
 
-    /// Applies a command that [`Self::fits`] accepted, and appends its outcomes.
+    /// Applies a command for which [`Self::fits`] returned true, and appends the outcome of each of its sends to
+    /// `outcomes`.
     pub fn take(
         &mut self,
         state: &mut State<'_>,
@@ -133,7 +134,7 @@ impl Sends {
         Ok(())
     }
 
-    /// Stores the room, session and queue records that the sends changed.
+    /// Ends the series of sends, and stores the records that it changed: those of the room, the session and the queue.
     pub fn end(self, state: &mut State<'_>) -> Result<(), TableError> {
         let Sends { frame, room, record, queue, outcomes, .. } = self;
         let revision = room.revision;

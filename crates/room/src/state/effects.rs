@@ -28,8 +28,8 @@ impl Actor {
         }
     }
 
-    /// Merges another actor into this one. Clears the participant if the two actors have different participants, and
-    /// clears the session if they have different sessions.
+    /// Keeps only what this actor has in common with `other`. Clears the participant if the two have different
+    /// participants, and clears the session if they have different sessions.
     fn and(&mut self, other: &Actor) {
         if self.participant != other.participant {
             self.participant = None;
@@ -48,7 +48,8 @@ pub(super) struct Effects {
     queues_woken: BTreeSet<(RoomUid, QueueName)>,
     consumers_freed: BTreeSet<(RoomUid, QueueName, String)>,
     queues_changed: BTreeMap<QueueId, Actor>,
-    /// First revision of each commit in the log entry, by the commit's room and last revision.
+    /// Revision ranges of the commits (atomic groups of writes) in this log entry. Maps each commit's room and last
+    /// revision to its first revision.
     commits: BTreeMap<(RoomUid, Revision), Revision>,
     of_command: Vec<Effect>,
     changed_by_command: Vec<QueueId>,
@@ -73,8 +74,8 @@ impl Effects {
         self.changed_by_command.clear();
     }
 
-    /// Adds the current command's effects to the log entry's effects. Skips a wake-up for a queue or consumer that the
-    /// log entry already wakes.
+    /// Adds the current command's effects to the log entry's effects. Skips an effect that wakes a queue or consumer if
+    /// the log entry already has the same effect.
     pub fn commit_command_effects(&mut self, actor: &Actor) {
         for effect in self.of_command.drain(..) {
             let is_new = match &effect {
@@ -93,13 +94,13 @@ impl Effects {
         }
     }
 
-    /// Returns the queues that the entry changed, each with the participant and session that made the changes.
+    /// Returns the queues that the log entry changed, each with the participant and session that made the changes.
     pub fn take_changed_queues(&mut self) -> BTreeMap<QueueId, Actor> {
         std::mem::take(&mut self.queues_changed)
     }
 
-    /// Returns all effects of the log entry, plus `changes`, the change events of the queues that the entry changed.
-    /// Change events for watchers come first, ordered by revision.
+    /// Returns all effects of the log entry, together with `changes`. `changes` has the events for the queues that the
+    /// entry changed. In the result, the change events for watchers come first, ordered by revision.
     pub fn take(&mut self, changes: Vec<Effect>) -> Vec<Effect> {
         self.queues_woken.clear();
         self.consumers_freed.clear();

@@ -29,7 +29,8 @@ impl State<'_> {
         records.rooms.get(&room, || load(overlay, &keys.room_header_key(room))).map(Option::<&_>::copied)
     }
 
-    /// Returns the room's current revision, for a command that makes no visible change.
+    /// Returns the room's current revision without increasing it. A command that makes no visible change reports this
+    /// revision.
     pub fn revision(&mut self, room: RoomUid) -> Result<Revision, TableError> {
         Ok(self.room(room)?.map(|header| header.revision).unwrap_or_default())
     }
@@ -59,7 +60,7 @@ impl State<'_> {
         self.records.queue_numbers.set((room, name), number);
     }
 
-    /// Returns the header of a queue that must exist.
+    /// Returns a queue's header record. Fails if the queue does not exist.
     pub fn queue(&mut self, room: RoomUid, queue: QueueNumber) -> Result<QueueHeader, TableError> {
         self.find_queue(room, queue)?.ok_or_else(|| damaged("queue header", "missing"))
     }
@@ -115,8 +116,8 @@ impl State<'_> {
         self.records.in_flight.follow((room, queue, item), in_flight);
     }
 
-    /// Returns the pack (a record shared by several items) that `item` was put into when it was sent. Returns `None` if
-    /// there is no such pack any more. The item may have left the returned pack in the meantime.
+    /// Returns the pack (a record shared by several items) in which `item` was stored when it was sent, or `None` if
+    /// that pack no longer exists. The returned pack does not necessarily still hold the item.
     pub fn packed(&mut self, room: RoomUid, queue: QueueNumber, item: u64) -> Result<Option<Packed>, TableError> {
         let State { keys, overlay, records, .. } = self;
         let found = |first: u64, pack: &Arc<Pack>| {
@@ -130,9 +131,9 @@ impl State<'_> {
             return Ok(Some(packed));
         }
         let mut last = None;
-        // First look for a pack (a record shared by several items) that begins exactly at `item`, because most uncached
-        // packs hold a single item. Only if there is none, scan from 127 items earlier. That wider scan is slow when it
-        // has to read 127 single-item packs.
+        // First look for a pack (a record of up to 128 items) that begins exactly at `item`, because most packs that
+        // are not cached hold a single item. Only if there is none, scan from 127 items earlier, where the largest pack
+        // that contains `item` could begin. That wider scan is slow if it meets 127 single-item packs.
         for from in [item, lowest_possible_pack_start(item)] {
             for pack in scan_packs_from_item_number(overlay, keys, (room, queue), from) {
                 let (first, pack) = pack?;
@@ -217,7 +218,7 @@ impl State<'_> {
         self.records.document_numbers.set((room, path), number);
     }
 
-    /// Returns the header of a document that must exist.
+    /// Returns a document's metadata record. Fails if the document does not exist.
     pub fn document(&mut self, room: RoomUid, document: DocumentNumber) -> Result<DocumentMetadata, TableError> {
         let State { keys, overlay, records, .. } = self;
         let header =
@@ -246,8 +247,8 @@ impl State<'_> {
         self.records.clocks.set((room, document, client), Some(YjsClientClock(clock)));
     }
 
-    /// Returns up to `most` Yjs client ids of a document in ascending order, starting at `first`. Reads no more ids
-    /// than that.
+    /// Returns up to `most` Yjs client ids of a document in ascending order, starting at `first`. Reads at most `most`
+    /// ids from storage.
     pub fn document_clients(
         &self,
         room: RoomUid,
@@ -261,8 +262,8 @@ impl State<'_> {
         let mut clients = stored
             .map(|pair| Keys::parse_yjs_client_id_from_clock_key(&pair?.0))
             .collect::<Result<BTreeSet<_>, _>>()?;
-        // Add the Yjs clients whose clocks are in the cache. A recently changed clock may be only in the cache, where a
-        // scan of the batch's write buffer (the overlay) does not see it.
+        // Add the Yjs clients whose clocks are in the record cache. The scan above misses a recently changed clock that
+        // exists only in the cache.
         let of = |client| (room, document, YjsClient(client));
         let decoded = self.records.clocks.cached_keys_in_range(of(first.0)..=of(u64::MAX)).take(most);
         clients.extend(decoded.map(|(_, _, client)| *client));

@@ -11,7 +11,7 @@ use crate::{TableError, TableReads};
 /// State that belongs to the whole shard instead of one room.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ShardHeader {
-    /// The applied clock: the highest time stamp of any applied entry.
+    /// The shard's clock: the highest timestamp of any applied log entry.
     pub clock: Timestamp,
     /// The number the next room gets.
     pub next_room: u64,
@@ -34,14 +34,15 @@ impl ShardHeader {
 /// The format version of `ShardHeader` also serves as the storage schema version of the whole shard.
 impl Record for ShardHeader {
     const NAME: &'static str = "shard header";
-    /// Format version 2 added documents and messages to the shard's storage schema.
+    /// Version 2 of the shard's storage schema added documents and messages.
     const VERSION: u8 = 2;
 
     fn write(&self, writer: &mut Writer) {
         writer.time(self.clock);
         writer.varint(self.next_room);
         writer.time(self.due_from);
-        // Omit the item counts if all are 0. Records written by older releases also lack the counts.
+        // Omit the counts of queue items if all are 0. The reader treats missing counts as 0, as it must for records
+        // written by older releases.
         if self.backlog != Backlog::NONE {
             self.backlog.write(writer);
         }

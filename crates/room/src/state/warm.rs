@@ -18,21 +18,21 @@ use crate::queue::{AckedBlock, InFlightRecord, Pack, QueueHeader};
 use crate::room::RoomHeader;
 use crate::session::SessionRecord;
 
-/// Number of cached records allowed in addition to [`MAX_IN_FLIGHT`] and [`MAX_PACKS`]. If the cache holds more records
-/// than the sum of the three limits after a batch, the whole cache is cleared. A cache of that size covers many
-/// different rooms, so its records are unlikely to be reused soon.
+/// Number of cached records allowed in addition to [`MAX_IN_FLIGHT`] and [`MAX_PACKS`]. If the cache exceeds the sum of
+/// the three limits after a batch of log entries is applied, the whole cache is cleared. A cache of that size covers
+/// many different rooms, so its records are unlikely to be reused soon.
 const MAX_RECORDS: usize = 512;
-/// Maximum number of records of in-flight items that stay cached after a batch. The limit is about twice the 1,000
-/// in-flight items that a queue allows by default.
+/// Maximum number of records of in-flight (leased) items that stay cached after a batch of log entries is applied. The
+/// limit is about twice the 1,000 in-flight items that a queue allows by default.
 const MAX_IN_FLIGHT: usize = 2_048;
-/// Maximum number of packs (records shared by several queue items) that stay cached after a batch. The limit is enough
-/// for 1,000 in-flight items that were sent one by one, or for 32,000 that were sent in batches.
+/// Maximum number of packs (records shared by several queue items) that stay cached after a batch of log entries. The
+/// limit is enough for 1,000 in-flight items with one item per pack, or for 32,000 with 32 items per pack.
 const MAX_PACKS: usize = 1_024;
 
 /// Decoded records that stay cached after a shard has applied a batch of log entries. The default value is empty.
 ///
-/// The cache is valid only for the state right after that batch. Replace it with an empty cache if anything else
-/// changed the state, or if the batch was not written.
+/// The cache is valid only for the state right after that batch of log entries. Replace it with an empty cache if
+/// anything else changed the state, or if the batch's changes were not written to storage.
 #[derive(Default)]
 pub struct Warm {
     pub(super) shard: Option<ShardHeader>,
@@ -40,7 +40,8 @@ pub struct Warm {
 }
 
 impl Warm {
-    /// Builds the cache to keep after a finished batch. `records` must have no unwritten changes.
+    /// Builds the cache of decoded records that is kept from one batch of log entries to the next. `records` must have
+    /// no unwritten changes.
     pub(super) fn of(shard: ShardHeader, mut records: Records) -> Self {
         records.in_flight.evict_missing_records();
         records.packs.evict_missing_records();
@@ -71,11 +72,11 @@ pub(super) struct Records {
     pub state_headers: Cache<RoomUid, StateHeader>,
     pub sessions: Cache<(RoomUid, SessionId), SessionRecord>,
     pub acked: Cache<(RoomUid, QueueNumber, u64), AckedBlock>,
-    /// Leases of in-flight items. A change to a lease is also written to the batch's write buffer (the overlay)
-    /// immediately, because scans for leases bypass this cache.
+    /// Leases of in-flight queue items. Scans for leases read the write buffer (the overlay) and not this cache. A
+    /// changed lease is therefore also written to the write buffer immediately.
     pub in_flight: Cache<(RoomUid, QueueNumber, u64), Arc<InFlightRecord>>,
-    /// Packs (records shared by several items), keyed by the number of each pack's first item. A change to a pack is
-    /// also written to the batch's write buffer immediately.
+    /// Packs (records shared by several queue items), keyed by the number of each pack's first item. This cache is
+    /// write-through: each change to a pack also goes to the current batch's pending writes at once.
     pub packs: Cache<(RoomUid, QueueNumber, u64), Arc<Pack>>,
 }
 

@@ -1,7 +1,7 @@
 //! Encodes the outcome of a commit that took effect.
 //!
-//! Each write's outcome has its usual encoding, but with its revision counted backwards from the commit's last
-//! revision. That distance usually takes one byte, however old the room is.
+//! Each write's outcome is encoded as for a standalone write, except for its revision. The revision is stored as its
+//! distance from the commit's last revision. That distance usually takes one byte, however high the room's revision is.
 
 use conclave_types::Revision;
 
@@ -28,8 +28,8 @@ pub(super) fn read(reader: &mut Reader) -> Result<Committed, TableError> {
     Ok(committed)
 }
 
-/// Replaces the outcome's revision by `last` minus that revision. Applying the function to its own result restores the
-/// revision.
+/// Converts the outcome's revision into its distance below `last`, the commit's last revision. Calling the function
+/// again converts the distance back, because both directions compute `last` minus the value.
 fn toggle_absolute_and_relative_revision(mut outcome: Outcome, last: Revision) -> Result<Outcome, TableError> {
     let (Outcome::EntryPut { revision, .. }
     | Outcome::EntryAdded { revision, .. }

@@ -1,4 +1,5 @@
-//! Encodes the refusals that are stored for retries. The numbers are stored on disk, so never change or reuse one.
+//! Encodes the refusals that are stored for retries. Each kind of refusal has a numeric code that is stored on disk, so
+//! never change or reuse a code.
 
 use crate::codec::{Reader, Writer};
 use crate::{Refusal, TableError};

@@ -55,7 +55,7 @@ struct Seen {
     requests: usize,
     /// Keys of the records of deleted or renamed documents.
     former: BTreeSet<Vec<u8>>,
-    /// One summary record per room about the room's deleted or renamed documents, keyed by encoded project and room
+    /// Each room's summary record of its deleted and renamed documents. The map key is the encoded project and room
     /// name.
     departures: BTreeMap<Vec<u8>, Departures>,
     departed: BTreeMap<Vec<u8>, BTreeMap<u64, Departure>>,
@@ -128,8 +128,8 @@ fn audit_timers(seen: &Seen, keys: &Keys, due_from: Timestamp) {
         | Due::Entries(room)
         | Due::Dropped(room, _) = due
         {
-            // While a room is being deleted, a timer may be removed before the record that refers to it, but never
-            // after.
+            // Every timer that a record refers to must exist. The exception is a room that is being deleted, whose
+            // timers may be removed before their records.
             assert!(seen.due.contains(entry) || !seen.active.contains_key(&room), "nobody looks after {due:?}");
         } else {
             assert!(seen.due.contains(entry), "nobody looks after {due:?}");
@@ -164,7 +164,8 @@ fn audit_deleted_and_renamed_documents(seen: &Seen, keys: &Keys, clock: Timestam
     assert_eq!(former, seen.former);
 }
 
-/// Checks that each queue that is not deleted has exactly one name, and a number that the room allocated.
+/// Checks that each of the room's queues, unless it is deleted, has exactly one name, and that the room allocated the
+/// queue's number.
 fn audit_queues(seen: &Seen, room: RoomUid, header: &RoomHeader) {
     let of_room = |((of, number), tables): (&QueueId, &QueueTables)| {
         let queue = tables.header.as_ref().filter(|queue| *of == room && queue.standing != QueueStatus::Deleted)?;
@@ -303,12 +304,13 @@ fn collect_room_record(seen: &mut Seen, keys: &Keys, key: &[u8], value: bytes::B
     }
 }
 
-/// Collects one record about deleted or renamed documents (key class 8). Each room has one summary record, keyed by
-/// project and room name. The key of every other record is the summary's key followed by a number.
+/// Adds one stored record about deleted or renamed documents to `seen`. These records have key class 8. Each room has
+/// one summary record, keyed by project and room name. The key of every other record is the summary's key followed by a
+/// number.
 fn collect_removed_document_record(seen: &mut Seen, rest: &[u8], value: bytes::Bytes) {
-    // A room's summary record sorts before the room's numbered records, and no encoded room name is a prefix of
-    // another. So if this key starts with the key of the latest summary record, this is a numbered record of the same
-    // room. Any other key is the summary record of the next room.
+    // Decide whether this key belongs to a summary record or to a numbered record. A room's summary sorts before its
+    // numbered records, and no encoded room name is a prefix of another. So a key that starts with the last summary's
+    // key belongs to a numbered record of that room. Any other key belongs to the next room's summary.
     match seen.departures.last_key_value().filter(|(names, _)| rest.starts_with(names)) {
         Some((names, _)) => {
             let departed = seen.departed.entry(names.clone()).or_default();

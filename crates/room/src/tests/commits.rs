@@ -1,4 +1,4 @@
-//! Tests of commits, grouped by feature, and the prepared room that most of these tests use.
+//! Tests of commits, grouped by feature. This file builds the prefilled room that most of the tests use.
 
 mod conditions;
 mod deliveries;
@@ -15,7 +15,7 @@ use crate::{Command, ItemOptions, Operation, Outcome, QueueState, SettingsPatch}
 /// Revision of the room that [`prepared_room`] returns.
 const PREPARED: u64 = 11;
 
-/// Returns the operations that fill [`prepared_room`]. They take the revisions from 2 to [`PREPARED`].
+/// Returns the operations that fill [`prepared_room`]. They advance the room through the revisions 2 to [`PREPARED`].
 fn preparation() -> [Operation; 10] {
     [
         put_entry("count", "1"),
@@ -36,8 +36,8 @@ fn preparation() -> [Operation; 10] {
 /// - The entries `count`, `text` and `old` at the revisions 2, 3 and 4.
 /// - The entry `expired` at revision 5, which has expired but is still stored.
 /// - The document `notes` at revision 6.
-/// - The queue `jobs`. Its items 1 to 3 share a record (a pack), and its items 4 and 5 have their own records. Item 3 is
-///   ready, and the other items are in their first delivery.
+/// - The queue `jobs`. Its items 1 to 3 share a record (a pack), and its items 4 and 5 have their own records. Item 3
+///   is ready for delivery, and the other items are leased for the first time.
 /// - The queue `closed`, which accepts no sends.
 /// - One message.
 fn prepared_room() -> Shard {
@@ -61,7 +61,7 @@ fn writes_and_outcomes() -> Vec<(Operation, Outcome)> {
         (send(&["f", "g"]), sent(6, 18)),
         (on("created", send_with_same_options(&["h"], with_timers)), sent(1, 19)),
         (ack(&[(1, 1), (4, 1)]), settled(2, 20)),
-        // The rejection creates the dead-letter queue.
+        // Rejecting this delivery dead-letters the item, and so creates the dead-letter queue.
         (reject(&[(2, 1)]), settled(1, 21)),
         (nack(&[(5, 1)], Some(500)), settled(1, 22)),
         (post("second"), posted(23)),
@@ -82,8 +82,8 @@ fn outcome_of_all_write_kinds() -> Outcome {
 /// Asserts that a commit has the outcome `refused`, emits no effects and changes no stored byte.
 #[track_caller]
 fn assert_refused(shard: &mut Shard, commit: impl Into<Command>, refused: Outcome) {
-    // Apply a log entry first, to bring the stored clock up to date. Otherwise the refused commit's log entry would
-    // change the stored clock.
+    // Every log entry updates the shard's stored clock, even if its command is refused. Apply an empty entry first, so
+    // that the commit's entry finds the clock up to date and changes no stored byte.
     shard.advance_clock_with_empty_entry(0);
     let before = shard.tables.clone();
     let applied = shard.entry(vec![commit.into()]);

@@ -17,8 +17,8 @@ use crate::local::{store_compacted_document, sweep};
 use crate::operation::PushUpdate;
 use crate::{ChangeKind, Operation, Outcome, Refusal, read};
 
-/// Ids of the Yjs clients that write in this test. When a document is deleted, the room records its client ids from
-/// 1,000 upwards. The range starts at 999 to include one id that the room does not record.
+/// Ids of the Yjs clients that write in this test. When a document is deleted, the room records the ids of the clients
+/// that wrote it, but ignores ids below 1,000. The range starts at 999 to include one ignored id.
 const CLIENTS: Range<u64> = 999..1_002;
 
 #[derive(Debug, Clone)]
@@ -38,7 +38,7 @@ enum Step {
     Create(u8),
     Rename(u8, u8),
     Delete(u8),
-    /// Compacts the document's older updates. `share` selects how large a part of the updates is compacted.
+    /// Compacts the oldest `share` quarters of the revisions that the document has not compacted yet.
     Swap {
         document: u8,
         share: u64,
@@ -89,8 +89,8 @@ impl Document {
         (0..).find(|clock| !self.held.contains(&(client, *clock))).unwrap()
     }
 
-    /// Returns `None` if the update's clocks do not continue the document's clocks. For a valid update, returns whether
-    /// the update contains anything new.
+    /// Returns `None` if the update leaves a gap in the document's Yjs clocks, partly overlaps them, or depends on
+    /// missing clocks. Otherwise returns whether the update contains anything new.
     fn fits(&self, clocks: &UpdateClocks) -> Option<bool> {
         let mut is_new = clocks.deletes;
         for added in &clocks.added {
@@ -248,8 +248,8 @@ fn check(shard: &Shard, model: &Model) {
         let clocks = read::document_clocks(&shard.tables, GROUP, ROOM, view.number).unwrap();
         assert_eq!(clocks, document.clocks());
 
-        // Check that every update after revision `kept_from` is still stored individually. Check that the replica's
-        // compaction record has the right number and size of merged updates.
+        // Check that every update after revision `kept_from` is still stored individually. Also check the replica's
+        // record of its last compaction: the number and total size of the merged updates must be right.
         let header = read::local_header(&shard.tables, GROUP, ROOM, view.number).unwrap();
         let kept_from = header.map_or(0, |header| header.kept_from.0);
         let updates = read::document_updates(&shard.tables, GROUP, ROOM, view.number, Revision(0), 999, usize::MAX);

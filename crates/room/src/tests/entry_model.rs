@@ -25,8 +25,8 @@ fn unconditional_write() -> impl Strategy<Value = Operation> {
     let value = prop_oneof![
         4 => (-9..99i64).prop_map(|number| format!("{number}\n")),
         1 => Just(String::new()),
-        // Sizes on both sides of 512 bytes. The record of a change contains the entry only up to that size; a larger
-        // entry is stored separately.
+        // Generate sizes below and above 512 bytes. Up to that size, a written entry is stored inside the record of its
+        // change. A larger entry gets a separate record.
         2 => (480..600usize).prop_map(|bytes| "v".repeat(bytes)),
     ];
     let put = (select(KEYS), value, option::of("[a-z]{0,3}")).prop_map(|(key, value, header)| match header {
@@ -54,8 +54,8 @@ fn limit_update() -> impl Strategy<Value = Operation> {
     )
 }
 
-/// Generates any of the four operations on key-value state. Conditions use revisions below 12, which a room reaches
-/// within its first few writes.
+/// Generates any of the four operations on key-value state. Conditions use revisions below 12. A room reaches these
+/// within its first few writes, so the conditions have a chance to hold.
 pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
     let condition = prop_oneof![
         Just(EntryCondition::Absent),
@@ -73,8 +73,8 @@ pub(super) fn state_operation() -> impl Strategy<Value = Operation> {
 #[derive(Debug, Clone)]
 enum Step {
     Run(Operation),
-    /// A write that requires the entry to have the revision of its last write. The test uses that revision even if the
-    /// entry has expired since.
+    /// A write on the condition that the entry still has the revision at which it was last written. The test uses that
+    /// revision even if the entry has expired since.
     WriteIfLastRevision(Operation),
     /// A write under the condition that nothing under `prefix` changed during the room's last `revisions` revisions.
     WriteIfUnchanged {

@@ -22,8 +22,8 @@ fn copy_of_a_deleted_document_is_detected_until_its_record_expires() {
     let mut shard = Shard::with_room();
     shard.entry(vec![push("d", &[(7_000, 0, 3)]).into(), push("d", &[(300_000, 0, 1)]).into()]);
     assert!(!is_copy_of_removed_document(&shard, "d", &[7_000]), "it is there");
-    // Yjs client 9,000 writes in the same log entry that deletes the document. The room must record this client id like
-    // the earlier ones.
+    // Yjs client 9,000 writes in the same log entry that deletes the document. The room must still remember it as a
+    // writer of the deleted document, like clients 7,000 and 300,000.
     shard.entry(vec![push("d", &[(9_000, 0, 1)]).into(), delete_document("d").into()]);
     for clients in [&[7_000][..], &[300_000], &[9_000], &[1_000, 2_000, 9_000]] {
         assert!(is_copy_of_removed_document(&shard, "d", clients), "{clients:?}");
@@ -211,8 +211,8 @@ fn room_remembers_a_limited_number_of_deleted_documents_in_total() {
         "the newest are remembered"
     );
     audit(&shard.tables);
-    // The last 250 documents were deleted one millisecond ago. Wait until the records of all earlier deletions have
-    // expired, but the records of these 250 have not.
+    // The room remembers each deleted document for `FORMER_DOCUMENT_MS`. The last 250 documents were deleted one
+    // millisecond ago. Wait until the room has forgotten all documents except these 250.
     shard.wait(FORMER_DOCUMENT_MS - 2);
     shard.advance();
     assert_eq!(count_removed_document_records(&shard), 250, "those that were deleted last");

@@ -32,7 +32,8 @@ pub(super) const MINUTE: u64 = 60_000;
 
 pub(super) struct Shard {
     pub tables: MemoryTables,
-    /// Record cache from the last entry, which the next entry reuses as in a real replica.
+    /// Cache of decoded records, left by the last applied log entry. The next log entry reuses the cache, as in a real
+    /// replica.
     pub warm: Warm,
     pub now: u64,
     pub level: FeatureLevel,
@@ -107,7 +108,7 @@ impl Shard {
         panic!("advance makes no progress");
     }
 
-    /// Advances time until the records of deleted and renamed documents have expired.
+    /// Advances time until the room has forgotten its deleted documents and the old paths of its renamed documents.
     pub fn wait_until_removed_documents_expire(&mut self) {
         self.wait(FORMER_DOCUMENT_MS);
         self.advance();
@@ -205,7 +206,7 @@ pub(super) fn changes(effects: Vec<Effect>) -> Vec<Change> {
     effects.into_iter().filter_map(change).collect()
 }
 
-/// Returns all effects other than change events for watchers.
+/// Returns `effects` without the change events for watchers (`Effect::Changed`).
 pub(super) fn hints(effects: Vec<Effect>) -> Vec<Effect> {
     effects.into_iter().filter(|effect| !matches!(effect, Effect::Changed(_))).collect()
 }
@@ -228,7 +229,7 @@ pub(super) fn queues_with_raised_consumer_limit(effects: &[Effect]) -> BTreeSet<
     effects.iter().filter_map(queue).collect()
 }
 
-/// Returns the (queue, consumer) pairs of the consumers that now hold fewer leases.
+/// Returns the (queue, consumer) pairs for which `effects` report that the consumer holds fewer leases than before.
 pub(super) fn freed(effects: Vec<Effect>) -> BTreeSet<(String, String)> {
     let consumer = |effect| match effect {
         Effect::ConsumerFreed { queue, consumer, .. } => Some((queue.to_string(), consumer)),

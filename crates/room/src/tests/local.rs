@@ -32,8 +32,8 @@ fn kept(shard: &Shard) -> Vec<u64> {
     updates.into_iter().map(|stored| stored.revision.0).collect()
 }
 
-/// Stores `base` as the result of compacting the document up to revision `upto`. Passes the document's current
-/// compaction state as the expected state. Returns true if the shard accepted the result.
+/// Stores `base` as the result of compacting the document up to revision `upto`, as if no other compaction had finished
+/// in the meantime. Returns true if the shard accepted the result.
 fn swap(shard: &mut Shard, base: &[u8], upto: u64) -> bool {
     let expected = header(shard);
     store_compaction_expecting_state(shard, expected.as_ref(), base, upto)

@@ -11,7 +11,7 @@ use crate::{MessageRetention, Outcome, read};
 #[derive(Debug, Clone)]
 enum Step {
     Post(usize),
-    /// An unrelated operation that uses up a revision.
+    /// An operation unrelated to messages, which only increments the room's revision.
     Other,
     Retain(MessageRetention),
     Wait(u64),
@@ -60,8 +60,8 @@ impl Model {
             || self.retention.max_age_ms.is_some_and(|age| oldest.time + age <= now)
     }
 
-    /// Copies from the shard how many messages were trimmed. Checks that the log exceeded a retention limit before each
-    /// of those messages was trimmed.
+    /// Updates the model with the number of old messages that the shard has deleted. Checks that each of those
+    /// deletions was needed, because the log exceeded a retention limit.
     fn follow(&mut self, shard: &Shard) {
         let gone = self.posted.len() - stored(shard, 0).len();
         assert!(gone >= self.gone, "a message came back");

@@ -38,8 +38,8 @@ const EVENTS: [ConsumerStreamEvent; 4] = [
 enum Step {
     Send(Vec<ItemOptions>),
     Lease(Receive),
-    /// Acks, nacks or extends randomly picked deliveries, which may be in flight or already finished. `forged` adds a
-    /// delivery id that the queue never issued.
+    /// Acks, nacks or extends randomly picked deliveries, which may be in flight or already finished. If `forged` is
+    /// set, the command also includes that delivery id, which the queue never issued.
     Settle {
         how: Settlement,
         picks: Vec<(bool, Index)>,
@@ -132,8 +132,8 @@ fn patch() -> impl Strategy<Value = SettingsPatch> {
             overflow: Some(if drops { Overflow::DropOldest } else { Overflow::Reject }),
             ..none()
         }),
-        // Change the in-flight limits more often than other settings. To test the wake-up of a blocked consumer, a run
-        // must first lower the consumer's limit and later raise it.
+        // Change the limits on in-flight deliveries more often than other settings. A run tests the wake-up of a
+        // blocked consumer only if it changes the consumer's limit twice: first down, later up.
         5 => (1..8u32, 0..4u32).prop_map(move |(all, one)| SettingsPatch {
             max_in_flight: Some(all),
             max_in_flight_per_consumer: Some(one),
@@ -196,7 +196,8 @@ struct ShardAndModel {
     plain: Model,
     /// All deliveries that were ever issued, by queue.
     issued: BTreeMap<String, Vec<(u64, u32)>>,
-    /// Number of unique item bodies that the test has generated. `items` counts the bodies that a queue accepted.
+    /// Number of unique item bodies that the test has generated. The field `items` counts only those that a queue
+    /// accepted.
     bodies: usize,
     items: usize,
 }
@@ -274,8 +275,9 @@ impl ShardAndModel {
     }
 
     /// Runs a step on the shard and the model. Checks that the step wakes every consumer that can receive an item now
-    /// but could not before. A consumer that was at its lease limit must be woken by an effect that frees that consumer
-    /// or raises the limit. For any other consumer, the queue's `QueueReady` effect is enough.
+    /// but could not before. A consumer that held its maximum number of leases needs an effect of its own: one
+    /// reporting that the consumer is below the maximum again, or that the maximum was raised. For any other consumer,
+    /// the queue's `QueueReady` effect is enough.
     fn run(&mut self, name: &str, step: Step) {
         let (before, queues) = (self.receivers(), self.plain.queues.clone());
         let effects = self.apply_step_to_shard_and_model(name, step);
@@ -404,7 +406,8 @@ impl ShardAndModel {
         self.expect(on(name, operation), expected)
     }
 
-    /// Applies one `Advance`. Returns its effects, and true if no due work remains.
+    /// Applies one `Advance` command, which runs the timers that are due. Returns the command's effects, and true if no
+    /// due timer remains.
     fn advance(&mut self, limit: u32) -> (Vec<Effect>, bool) {
         let applied = self.shard.entry(vec![advance(limit).into()]);
         let is_done = applied.outcomes == [Outcome::Advanced { more: false }];
@@ -434,8 +437,7 @@ impl ShardAndModel {
     /// Receives and acks all remaining items. Checks that the queues are then empty and that every item was removed
     /// exactly once.
     fn drain(mut self) {
-        // Wait twice: first until all leases expire, then until the items of those leases have waited out their
-        // redelivery delay.
+        // Wait twice: first until all leases expire, then until the redelivery delays of their items have passed.
         for _ in 0..2 {
             self.run("jobs", Step::Wait(20 * MINUTE));
             self.run_all_due_timers();

@@ -3,8 +3,9 @@
 //!
 //! The comparison ignores the following data, which depends on the split by design:
 //!
-//! - The keys of the outcomes stored for retries (one key per log entry), and the session's list of those keys.
-//! - The grouping of items into shared records (packs). Only items from the same log entry share a record.
+//! - The keys under which outcomes are stored for retries, and each session's list of those keys. There is one such key
+//!   per log entry.
+//! - The grouping of queue items into shared records (packs). Only items from the same log entry share a record.
 //! - Document data that is local to a replica. A replica may compact or clean up this data between batches.
 
 use std::collections::BTreeMap;
@@ -50,9 +51,9 @@ fn command() -> impl Strategy<Value = Command> {
         4 => (room(), prop::collection::vec((1..8u64, 1..3u32), 1..4))
             .prop_map(|(room, deliveries)| operation_in_room(ack(&deliveries), room)),
         1 => (1..3u64, any::<bool>()).prop_map(|(presented, unacknowledged)| attach(presented, START, unacknowledged)),
-        // Give `Advance` a work limit that it never reaches. A room stores the outcomes of writes under one key per log
-        // entry, and purging the room counts each such key as work. With a lower limit, the point at which the purge
-        // stops would depend on how the commands were split into log entries.
+        // Give `Advance` a work limit that it never reaches. Purging a deleted room counts each deleted key as work,
+        // and the room has one key of stored outcomes per log entry. With a lower limit, the point at which the purge
+        // stops would thus depend on how the test grouped the commands into log entries.
         2 => Just(advance(10_000)),
         12 => in_random_room(queue_operation()),
         8 => in_random_room(document_operation()),
@@ -122,7 +123,8 @@ fn queue_operation() -> impl Strategy<Value = Operation> {
     (operation, name).prop_map(|(operation, name)| on(name, operation))
 }
 
-/// Generates consecutive frames of two sessions, mostly sends, mixed with other operations.
+/// Generates a sequence of frames from two sessions. Most frames send items to a queue, and the rest are other
+/// operations.
 fn sends() -> impl Strategy<Value = Vec<Step>> {
     let bodies = || (1..4usize).prop_map(|count| send(&vec!["body"; count]));
     let patch = (0..9u64, 0..20u64, any::<bool>(), 0..3u8, 0..4u8).prop_map(
@@ -171,7 +173,8 @@ fn sends() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-/// Generates operations on the key-value state of one room, with short waits and with timers that run in small steps.
+/// Generates operations on the key-value state of one room. Mixes in short waits, and commands that each process only a
+/// few due timers.
 fn state_steps() -> impl Strategy<Value = Vec<Step>> {
     let operation = prop_oneof![6 => state_operation(), 1 => (1..4u32).prop_map(advance)];
     let wait = prop_oneof![3 => Just(0), 1 => 1..500u64];
@@ -181,7 +184,7 @@ fn state_steps() -> impl Strategy<Value = Vec<Step>> {
     })
 }
 
-/// Generates commits and other operations on one room, with short waits.
+/// Generates commits and other operations on one room. The clock advances by a short time before some of them.
 fn commit_steps() -> impl Strategy<Value = Vec<Step>> {
     let split = (prop_oneof![3 => Just(0), 1 => 1..500u64], any::<bool>(), any::<bool>());
     (history_with_commits(), prop::collection::vec(split, 1..20)).prop_map(|(operations, splits)| {
@@ -210,7 +213,7 @@ fn in_random_room(operation: impl Strategy<Value = Operation>) -> impl Strategy<
     (operation, room()).prop_map(|(operation, room)| operation_in_room(operation, room))
 }
 
-/// Local maintenance that a replica performs between two batches.
+/// Unreplicated maintenance work that a replica performs between two batches of log entries.
 #[derive(Debug, Clone)]
 enum Local {
     Nothing,
@@ -220,7 +223,8 @@ enum Local {
         back: u64,
     },
     Sweep(usize),
-    /// Deletes all data that is local to the replica, to check that applying log entries never reads this data.
+    /// Deletes all data that the replica stores outside the replicated state. This step checks that applying log
+    /// entries never reads such data.
     Lose,
 }
 
@@ -284,8 +288,8 @@ fn origin() -> impl Strategy<Value = Origin> {
 ///
 /// - The command.
 /// - The milliseconds that pass before the command.
-/// - Whether a new log entry starts at this step. Used only by the test run that splits the steps at random points.
-/// - Whether a new batch of log entries starts at this step. Used only by that run too.
+/// - Whether a new log entry starts at this step. Only the test run that groups commands at random uses this field.
+/// - Whether a new batch of log entries starts at this step. Only the same run uses this field.
 /// - The local maintenance, such as document compaction, that the replica performs after the batch.
 type Step = (Command, u64, bool, bool, Local);
 
@@ -295,8 +299,8 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 /// Applies the steps. A new log entry starts whenever time passes or `ends_entry` returns true. If `stays_warm` is set,
-/// each batch reuses the record cache of the previous batch. If `joins` is set, consecutive sends are merged into one
-/// command where possible.
+/// each batch of log entries reuses the record cache of the previous batch. If `joins` is set, consecutive sends to a
+/// queue are merged into one command where possible.
 fn run(
     steps: &[Step],
     ends_entry: impl Fn(&Step) -> bool,
@@ -369,7 +373,8 @@ fn bodies_key_of_pack(pack: &[u8]) -> Vec<u8> {
     [&pack[..TAG], &[Tag::Bodies as u8], &pack[TAG + 1..]].concat()
 }
 
-/// Rewrites the dump so that items which share a record (a pack) each have a key of their own.
+/// Rewrites a dump of the stored keys so that each queue item has a key of its own. In storage, several items may share
+/// one record (a pack).
 fn unpacked(keys: &Keys, dump: BTreeMap<Vec<u8>, Bytes>) -> BTreeMap<Vec<u8>, Bytes> {
     let mut apart = BTreeMap::new();
     for (key, value) in &dump {

@@ -167,8 +167,8 @@ fn expired_key_stays_stored_but_unlisted_while_the_room_has_space() {
 #[test]
 fn room_that_has_used_up_its_key_numbers_refuses_new_keys() {
     let mut shard = Shard::with_room();
-    // Write a counter record which says that the room has created 2^31 - 2 room keys, and that none of them still
-    // exists.
+    // Write a counter record which says that 2^31 - 2 keys were created for the room, and that none of them still
+    // exists. Only one key number is then left.
     shard.tables.put(Keys::new(GROUP).room_key_counts_record_key(ROOM), vec![1, 0xfe, 0xff, 0xff, 0xff, 0x07, 0]);
     assert_eq!(create(&mut shard, create_key_command("bob", "rk_")), RoomKeyNumber::MAX.0);
     assert_eq!(shard.run(Operation::from(create_key_command("bob", "rk_"))), Outcome::Refused(Refusal::RoomKeyLimit));

@@ -103,8 +103,8 @@ fn listing_the_deliveries_of_one_consumer_reads_few_records_of_other_consumers()
         let held = read::held(tables, GROUP, ROOM, &queue(), &by, "1000", 0, (9, usize::MAX)).unwrap();
         assert_eq!(ids(&held), [(1_000, 1)]);
     });
-    // The lookup may also read the 127 items before item 1,000. Up to 128 consecutive items can share one record, so
-    // the lookup has to start its scan 127 items early.
+    // The limit allows for reading the 127 items before item 1,000. Up to 128 consecutive items can share one record,
+    // so the lookup has to start its scan 127 items early.
     assert!(read < 200, "{read} pairs were read");
 }
 

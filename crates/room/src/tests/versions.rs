@@ -168,8 +168,8 @@ fn at_the_version_limit_automatic_versions_are_evicted_and_manual_saves_are_refu
     assert_eq!(versions(&shard).len(), MAX_AUTOMATIC_VERSIONS + MAX_SAVED_VERSIONS);
     shard.run(delete_version("d", numbers(&shard)[MAX_AUTOMATIC_VERSIONS]));
     write(&mut shard, "a");
-    // Save a version so large that all other automatic versions must be deleted to stay within the size limit. Then try
-    // a version of `MAX_VERSIONS_BYTES`, which cannot fit and must be refused.
+    // Save an automatic version so large that the room must delete all other automatic versions to stay within the size
+    // limit. Then try a version of `MAX_VERSIONS_BYTES`, which cannot fit and must be refused.
     assert!(matches!(
         shard.run(save_automatic_version("d", MAX_VERSIONS_BYTES - 19_900)),
         Outcome::VersionCreated { .. }

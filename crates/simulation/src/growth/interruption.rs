@@ -14,13 +14,13 @@ use turmoil::Sim;
 use crate::machine::{Machine, newest_table};
 use crate::nemesis::Nemesis;
 
-/// Maximum number of interrupted steps in one stage of the scenario.
+/// Maximum number of steps of replica moves at which a host is crashed, per stage of the growth scenario.
 const STEPS_PER_STAGE: usize = 2;
 
-/// A step of a move, as the leader of the moving group sees it.
+/// A step in moving a replica to another host, as the leader of the replica's Raft group sees it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// The cluster table lists the new replica, and the leader has not added it yet.
+    /// The cluster table lists the new replica, but the leader has not yet added it to the Raft group as a learner.
     Starting,
     /// The new replica is a learner that has acknowledged nothing.
     Copying,
@@ -28,14 +28,14 @@ pub enum Step {
     CatchingUp,
     /// The group is in joint consensus.
     Voting,
-    /// The group has its final set of voters, but the old replica is not erased yet.
+    /// The Raft group has its final set of voters, but the replica that is being replaced is not erased yet.
     Ending,
 }
 
 impl Step {
     pub const ALL: [Step; 5] = [Step::Starting, Step::Copying, Step::CatchingUp, Step::Voting, Step::Ending];
 
-    /// Returns the name under which a run counts the crashes at this step.
+    /// Returns the name of the counter of crashes that the simulation injected at this step of a replica move.
     pub fn event_name(self) -> &'static str {
         match self {
             Step::Starting => "crashes while starting",
@@ -46,7 +46,8 @@ impl Step {
         }
     }
 
-    /// Returns the step of a move, given the leader's status and the replicas that the cluster table lists.
+    /// Returns the step that a replica move has reached, given the leader's status and the replicas that the cluster
+    /// table lists.
     fn of(leader: &GroupStatus, listed: &BTreeSet<ReplicaId>) -> Step {
         if leader.changing {
             return Step::Voting;
@@ -65,7 +66,7 @@ impl Step {
 pub struct Interruptions {
     machines: Vec<Arc<Machine>>,
     dice: Dice,
-    /// Steps that are still to be interrupted in the current stage.
+    /// Steps of a replica move at which a host is still to be crashed in the current stage of the scenario.
     pending: Vec<Step>,
 }
 
@@ -74,7 +75,8 @@ impl Interruptions {
         Interruptions { machines, dice, pending: Vec::new() }
     }
 
-    /// Chooses at random which steps of a replica move to interrupt in the new stage of the simulation.
+    /// Chooses at random the steps of a replica move at which a host will crash. The choice holds for one stage of the
+    /// simulation.
     pub fn choose_steps(&mut self) {
         self.pending = Step::ALL.to_vec();
         self.dice.shuffle(&mut self.pending);

@@ -14,14 +14,15 @@ use crate::plan::{Departure, FOUNDERS, GROWN_HOSTS};
 
 /// Interval between two looks at the cluster table, and between two attempts of a command.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Timeout for proposing a command. After the timeout, the operator reads the addresses of the metadata replicas again
-/// and retries.
+/// Timeout for proposing a command to the metadata group. After the timeout, the simulated operator looks up the
+/// addresses of that group's replicas again and retries.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum delay between registering a new host and removing one of the cluster's initial hosts. The delay is short, so
 /// replicas may still be moving to the new host at the removal.
 const LONGEST_OVERLAP: Duration = Duration::from_secs(1);
 
-/// An action that only the code between two simulation ticks can carry out. Hosts are given by their index.
+/// An action that the simulated operator cannot perform itself. The simulation's main loop performs it between two
+/// ticks. Hosts are given by their index.
 #[derive(Debug, Clone, Copy)]
 pub enum Request {
     BeginStage,
@@ -45,7 +46,8 @@ pub struct Operator {
 }
 
 impl Operator {
-    /// Grows the cluster and then replaces each founder. The caller limits the time that this takes.
+    /// Adds hosts to the cluster, and then replaces each of the initial hosts. Has no timeout of its own; the caller
+    /// enforces one.
     pub async fn run(self, departures: Vec<Departure>, mut dice: Dice) -> turmoil::Result {
         self.grow().await;
         for (founder, departure) in departures.into_iter().enumerate() {
@@ -82,7 +84,8 @@ impl Operator {
         let holds_nothing = move |table: &ClusterTable| (table.replicas_held_by(node) == 0).then_some(());
         if departure == Departure::Killed {
             self.request(Request::Kill(founder));
-            // Drain the host only after its replicas have moved, so that `replace_after` alone causes the moves.
+            // Wait until the cluster has replaced the killed host's replicas, and only then drain the host. This shows
+            // that the `replace_after` timeout moves the replicas without any operator action.
             self.wait_until(founder, "is replaced", holds_nothing).await;
         }
         self.set_state(founder, node, NodeState::Draining).await;
@@ -113,7 +116,8 @@ impl Operator {
         self.wait_until(host, "is registered", |table| self.machines[host].node_uuid_in_table(table)).await
     }
 
-    /// Waits until `look` returns a value for the newest cluster table. `condition` says what is awaited of `host`.
+    /// Waits until `look` returns a value for the newest cluster table. `host` and `condition` only serve to describe
+    /// what the operator is waiting for.
     async fn wait_until<T>(&self, host: usize, condition: &str, look: impl Fn(&ClusterTable) -> Option<T>) -> T {
         self.state.lock().awaited = format!("{} {condition}", self.machines[host].name);
         loop {

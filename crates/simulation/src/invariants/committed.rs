@@ -1,4 +1,4 @@
-//! Invariants I2 and I3: a committed entry is the same on all machines and never changes.
+//! Checks two invariants (I2 and I3): a committed log entry is the same on all machines, and it never changes.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +12,13 @@ pub struct Committed {
     /// Log entries that any replica has applied, by group and log index. Each value is the entry's digest and the
     /// machine on which the entry was first seen.
     entries: BTreeMap<(u32, u64), (u64, String)>,
-    /// Next log index to compare, by group and replica id.
+    /// Index of the next log entry to compare with `entries`, keyed by group and replica id.
     compared: BTreeMap<(u32, ReplicaId), u64>,
 }
 
 impl Committed {
-    /// Compares the entries that a replica has applied since the last check with those seen on other machines.
+    /// Checks that the log entries that a replica has applied since the last check equal the entries seen at the same
+    /// indexes on other machines.
     pub fn check(
         &mut self,
         machine: &str,

@@ -1,4 +1,5 @@
-//! Invariant: once a cluster has replaced its founders, its hosts hold exactly the replicas that the table lists.
+//! Invariant: once a cluster has replaced its initial hosts, its hosts hold exactly the replicas that the cluster table
+//! lists.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -50,8 +51,8 @@ impl Listed {
         Listed { group, replicas: table.members(group).map(|(replica, _)| (replica.node, replica.replica)).collect() }
     }
 
-    /// Compares the replicas that the cluster table lists for the group with one host's open replica and disk.
-    /// Describes the first difference.
+    /// Checks that one host's open replica and its data on disk match the replicas that the cluster table lists for the
+    /// group. Returns a description of the first difference.
     fn compare(&self, node: Option<NodeUuid>, open: Option<GroupStatus>, engine: &dyn Engine) -> Option<String> {
         let expected = self.replicas.iter().find(|(holder, _)| Some(*holder) == node).map(|(_, id)| *id);
         let actual = open.as_ref().map(|status| status.replica);

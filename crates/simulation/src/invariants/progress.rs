@@ -1,9 +1,9 @@
 //! Invariants I1 and I6: only one process leads in a given leader term, and a process's term, commit index and applied
 //! index never decrease.
 //!
-//! A crash loses unsynced data, so the term and the two indexes may be lower after a restart. The decrease is safe,
-//! because the replica never acknowledged unsynced data. A restarted leader must not resume its leadership, because the
-//! crash lost its in-memory leases and read barriers.
+//! A crash loses unsynced data, so the term, commit index and applied index may be lower after a restart. The decrease
+//! is safe, because the replica never acknowledged unsynced data. A restarted leader must not resume its leadership,
+//! because the crash lost its in-memory leases and read barriers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use conclave_types::ReplicaId;
 
 use super::Observation;
 
-/// Last known state of one replica in one process.
+/// Last observed state of one replica since its process started.
 #[derive(Default)]
 struct Seen {
     incarnation: u64,
@@ -23,9 +23,11 @@ struct Seen {
 
 #[derive(Default)]
 pub struct Progress {
-    /// Keyed by machine, group and replica id. A host can erase its replica of a group and later receive a new one.
+    /// The progress last seen for each replica, keyed by machine, group and replica id. The key needs the replica id,
+    /// because a host can erase its replica of a group and later receive a new one.
     seen: BTreeMap<(String, u32, ReplicaId), Seen>,
-    /// The process (machine and restart count) that was seen leading in each group and leader term.
+    /// For each group and term, the process that was seen as leader. A process is identified by its machine and that
+    /// machine's restart count.
     leaders: BTreeMap<(u32, LeaderTerm), (String, u64)>,
 }
 

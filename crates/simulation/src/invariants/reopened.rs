@@ -13,7 +13,8 @@ use super::{Observation, holds_keys_of};
 
 #[derive(Default)]
 pub struct Reopened {
-    /// Replicas that have acknowledged log entries to a leader. These replicas have synced a vote.
+    /// Replicas that have acknowledged log entries to a leader. Each of them must already have synced its Raft vote to
+    /// disk.
     acknowledged: BTreeSet<(GroupId, ReplicaId)>,
 }
 
@@ -22,7 +23,7 @@ impl Reopened {
         let replica = observation.replica;
         let matched = replica.matched.iter().filter(|(_, index)| index.is_some());
         self.acknowledged.extend(matched.map(|(id, _)| (replica.group, *id)));
-        // Ask the disk too, because the status of a starting replica may not show its log yet.
+        // Check the log on disk too, because the status of a replica that is still starting may not show its log yet.
         let has_forgotten = replica.last.is_none()
             && replica.leadership != Leadership::Stopped
             && self.acknowledged.contains(&(replica.group, replica.replica))

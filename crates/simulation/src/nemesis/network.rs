@@ -14,7 +14,7 @@ const LOSS_PER_MILLE: usize = 8;
 const SHORTEST_DELAY: Duration = Duration::from_millis(20);
 const LONGEST_DELAY: Duration = Duration::from_millis(600);
 
-/// The simulated network in its healthy state: the names of its gateways, and its normal latency.
+/// Description of the simulated network without faults: the names of its gateways, and its normal latency.
 pub struct Wires {
     pub gateways: Vec<String>,
     pub latency: (Duration, Duration),

@@ -1,5 +1,5 @@
-//! Faults on a host that the caller chooses, instead of a random host. The scenario that adds and removes hosts uses
-//! them.
+//! Injects faults into a host that the caller chooses, instead of a random host. The scenario that adds and removes
+//! hosts uses these faults.
 
 use std::time::Duration;
 

@@ -19,7 +19,8 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(15);
 const FEWEST_LEADER_CHANGES: u64 = 5;
 
 impl World {
-    /// Checks the replicas and the workload's history. `healed` is the history's time at which the last fault ended.
+    /// Checks the replicas and the workload's history. `healed` is the time at which the last fault ended, on the clock
+    /// that the history uses.
     pub(super) fn check(&mut self, plan: &Plan, history: History, healed: u64) -> Result<Finding> {
         let mut found = if plan.grows() { self.wait_for_listed_replica_placement()? } else { Vec::new() };
         found.extend(self.invariants.compare_logs(&self.machines)?);
@@ -28,7 +29,8 @@ impl World {
         Ok(self.check_history(plan, history, found))
     }
 
-    /// Waits until the hosts hold exactly the replicas that the cluster table lists. Returns the remaining differences.
+    /// Waits until the hosts hold exactly the replicas that the cluster table lists, or until a timeout. Returns the
+    /// differences that remain after a timeout.
     fn wait_for_listed_replica_placement(&mut self) -> Result<Vec<String>> {
         self.until(PLACEMENT_TIMEOUT, |world| placement::differences(&world.machines).is_empty().then_some(()))?;
         let differences = placement::differences(&self.machines).into_iter();
@@ -57,8 +59,8 @@ impl World {
         }
     }
 
-    /// Checks a run that tests lease expiry: no invariant was violated, at least `wanted` leases expired, and leaders
-    /// changed often enough.
+    /// Checks a run that tests lease expiry. The run must violate no invariant, and must have at least `wanted` expired
+    /// leases and `FEWEST_LEADER_CHANGES` leader changes.
     fn check_lease_expiry_run(&mut self, wanted: u64, history: History, mut found: Vec<String>) -> Finding {
         let (leases, counted) = self.stage.expired.lock().unwrap_or_default();
         let rooms = 0..history.rooms.len();
@@ -87,8 +89,8 @@ impl World {
     }
 
     fn check_general_workload_run(&mut self, plan: &Plan, history: History, mut found: Vec<String>) -> Finding {
-        // A run passes only with a minimum number of operations and faults. The minimums are far below those of a
-        // normal run, so they reject only a run that barely made progress.
+        // A run passes only if it had a minimum number of operations and faults. A normal run has far more, so the
+        // minimums fail only a run that barely made progress.
         let demand = Demand::new(plan.harm.as_secs() / 4).require_total_faults(plan.harm.as_secs() / 10);
         let verdict = verify_history(&history, &demand);
         let missing = match &verdict {
@@ -112,7 +114,7 @@ fn finding(found: Vec<String>, missing: Vec<String>) -> Finding {
     }
 }
 
-/// Returns a violation for each room that acknowledged no write within `HEAL` after all faults were healed.
+/// Returns a violation for each room that acknowledged no write in the period `HEAL` after the last fault ended.
 fn stalled(history: &History, healed: u64) -> Vec<String> {
     let serves = |room: usize| {
         let mut writes =

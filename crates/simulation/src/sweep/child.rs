@@ -103,7 +103,8 @@ fn played(options: &Options, seed: u64, environment: &[(&str, &str)]) -> Result<
     };
     match serde_json::from_str(said.trim()) {
         Ok(outcome) => Ok(outcome),
-        // The child printed no result, so either Conclave or the harness panicked. Both cases count as a violation.
+        // The child process printed no result, so either Conclave or the simulation's own code panicked. Both cases
+        // count as a violation.
         Err(_) => {
             let finding = Finding::Violations(vec![format!("the process ended ({status}): {stderr_tail}")]);
             Ok(Outcome { finding, ..Outcome::new(&options.plan(seed)) })

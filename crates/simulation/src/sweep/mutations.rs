@@ -13,8 +13,9 @@ use crate::outcome::Finding;
 /// The one injectable bug that is not tested here. Skipping the snapshot checksum matters only if bytes get corrupted,
 /// and the simulated network never corrupts bytes. The test suites with real processes cover this bug.
 const NOT_HERE: Bug = Bug::SkipSnapshotChecksum;
-/// Number of searches per injected bug. A search runs consecutive seeds until one detects the bug. Each search starts
-/// at a different seed. The bug counts as detected if the searches need at most `GOOD_MEAN` seeds on average.
+/// Number of searches per injected bug. A search simulates consecutive seeds until a simulation exposes the bug. Each
+/// search starts at a different seed. The test for that bug passes if the searches need at most `GOOD_MEAN` seeds on
+/// average.
 const SEARCHES: u64 = 4;
 const APART: u64 = 1_000;
 /// A search for an injected bug gives up after `MOST_SEEDS` seeds. The bug counts as detected only if its searches need
@@ -22,7 +23,7 @@ const APART: u64 = 1_000;
 const MOST_SEEDS: u64 = 100;
 const GOOD_MEAN: f64 = 50.0;
 
-/// Injects each bug in turn and searches for a seed that catches it.
+/// Enables each deliberately planted bug in turn, and searches for a seed whose simulation detects the bug.
 pub fn run(options: &Options) -> Result<ExitCode> {
     ensure!(cfg!(feature = "inject"), "built without planted bugs: build it with `cargo xtask sim`");
     println!("| bug | seeds until caught | mean | found as |\n|---|---|---|---|");

@@ -12,15 +12,15 @@ use crate::growth;
 use crate::nemesis::Kind;
 use crate::outcome::{Expired, Finding, Outcome};
 
-/// A sweep with at least this many seeds must cover every fault kind and every event of key-value state and of commits.
-/// A smaller one may miss some by chance.
+/// A batch of runs with at least this many seeds must cover every kind of fault. It must also cover every kind of event
+/// that the checker counts for key-value state and for commits. A smaller batch may miss some by chance.
 const SEEDS_FOR_ALL_KINDS: usize = 40;
-/// Operations that must occur in at least one of a sweep's seeds, in addition to those in `RareCall::KINDS`. A single
-/// seed need not perform them.
+/// Operations that must occur at least once in a sweep (a run of many seeds), in addition to those in
+/// `RareCall::KINDS`. They need not occur with every seed.
 const OPERATIONS: [&str; 6] =
     ["get queue", "list queues", "list documents", "add to entry", "delete entry", "list entries"];
 
-/// Returns the operations that the cluster must acknowledge at least once across all seeds.
+/// Returns the names of the operations that must each succeed at least once in the runs of all seeds together.
 fn operations() -> impl Iterator<Item = &'static str> {
     OPERATIONS.into_iter().chain(RareCall::KINDS)
 }
@@ -42,9 +42,9 @@ pub struct Summary {
     pub growth_events: BTreeMap<String, u64>,
     /// Per cluster size: number of runs, simulated seconds and real seconds.
     pub speeds: BTreeMap<usize, (usize, f64, f64)>,
-    /// Combined statistics of the lease expiry runs.
+    /// Combined statistics of the simulation runs that test the expiry of queue leases.
     pub expired: Option<Expired>,
-    /// Required faults and operations that occurred in no run.
+    /// Faults and operations that the simulation is required to cover, but that occurred in none of its runs.
     pub missing: Vec<String>,
 }
 
@@ -99,13 +99,13 @@ impl Summary {
             missing.push("no seed was played".to_owned());
         }
         if options.expiries.is_some() {
-            // Runs that test lease expiry need no coverage check across seeds. Each of these runs already checks that
-            // it had enough expired leases and leader changes.
+            // For runs that test lease expiry, do not check which events occurred across all seeds. Each of these runs
+            // already checks that it had enough expired leases and leader changes.
             return missing;
         }
         if options.grow {
-            // The scenario that grows the cluster has a light workload and fewer kinds of faults. Require only that
-            // each of its growth events occurred in some run.
+            // The scenario that grows the cluster has a light workload and fewer kinds of faults, so the usual coverage
+            // checks do not apply. Require only that each of `growth::required_events` occurred in some run.
             if self.seeds >= SEEDS_FOR_ALL_KINDS {
                 let never = |event: &&str| self.growth_events.get(*event).is_none_or(|count| *count == 0);
                 missing.extend(growth::required_events().filter(never).map(|event| format!("no {event}")));
@@ -130,8 +130,7 @@ impl Summary {
         self.seeds - self.violations - self.without_evidence - self.harness
     }
 
-    /// Returns the number of failed seeds. Counts one more failure if a required fault or operation occurred in no
-    /// seed.
+    /// Returns the number of failed seeds, plus one if some required fault or operation never occurred in any seed.
     pub fn failed(&self) -> usize {
         self.violations + self.without_evidence + self.harness + usize::from(!self.missing.is_empty())
     }

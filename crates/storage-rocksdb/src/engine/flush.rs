@@ -1,9 +1,9 @@
 //! Flushes memtables, and measures the store's backlog of flushes and compactions.
 //!
-//! One flush writes the memtables of all column families, together with the number of the last WAL record in them. The
-//! SST files therefore always hold a prefix of the writes. The engine starts a flush whenever it starts a new WAL
-//! segment. Writers never wait for a flush, because RocksDB's write stalls are disabled. The host throttles clients
-//! based on `Engine::pressure` instead.
+//! One flush writes the memtables of all column families, together with the number of the last WAL record that the
+//! memtables contain. The SST files therefore always hold all writes up to one WAL record, and no later write. The
+//! engine starts a flush whenever it starts a new WAL segment. Writers never wait for a flush, because RocksDB's write
+//! stalls are disabled. The host throttles clients based on `Engine::pressure` instead.
 
 use std::ffi::CStr;
 use std::time::{Duration, Instant};
@@ -15,13 +15,13 @@ use rocksdb::{DB, FlushOptions};
 use super::{RocksEngine, progress};
 
 const LEVEL_0_FILES: &CStr = c"rocksdb.num-files-at-level0";
-/// Minimum time between two measurements of write pressure. A measurement takes RocksDB's internal lock and may block,
-/// so the thread that syncs normally does it. Async tasks read the cached value. They measure only if the cached value
-/// is older than `ASKED_AFTER`.
+/// Minimum time between two measurements of write pressure, which tells how far RocksDB lags behind the writes. A
+/// measurement takes RocksDB's internal lock and may block. So the thread that syncs the WAL normally measures, and
+/// async tasks read the cached result. An async task measures only if that result is older than `ASKED_AFTER`.
 const MEASURED_FOR: Duration = Duration::from_millis(20);
 const ASKED_AFTER: Duration = Duration::from_millis(200);
 
-/// The last measurement of write pressure.
+/// The last measurement of write pressure, which says how far flushes and compactions lag behind writes.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Measured {
     pressure: f64,
@@ -73,14 +73,15 @@ impl RocksEngine {
         Ok(self.sum(NUM_IMMUTABLE_MEM_TABLE)? == 0)
     }
 
-    /// Returns the write pressure, which may be a cached value. The pressure is determined by the worst of three
-    /// backlogs: memtable bytes, L0 files, and bytes pending compaction.
+    /// Returns the write pressure, from the cache if the last measurement is recent. The pressure is determined by the
+    /// worst of three backlogs: memtable bytes, L0 files, and bytes pending compaction.
     pub(super) fn cached_or_fresh_write_pressure(&self) -> f64 {
         let measured = *self.measured.lock();
         if measured.is_older_than(ASKED_AFTER) { self.measure_and_cache_pressure() } else { measured.pressure }
     }
 
-    /// Measures the write pressure again if the last measurement is stale.
+    /// Measures the write pressure (how far flushes and compactions lag behind writes), unless the cached value is
+    /// still recent.
     pub(super) fn measure_pressure_if_stale(&self) {
         if self.measured.lock().is_older_than(MEASURED_FOR) {
             self.measure_and_cache_pressure();

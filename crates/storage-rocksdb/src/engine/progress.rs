@@ -20,8 +20,8 @@ pub fn add(writes: &mut WriteBatch, record: u64) {
     writes.put(KEY, record.to_le_bytes());
 }
 
-/// Returns the number of the last flushed WAL record, or 0 if none is stored. Call this function before the first write
-/// to the opened database, because every write overwrites the number.
+/// Returns the number of the last WAL record whose writes are in SST files, or 0 if no number is stored. Call this
+/// function before the first write to the opened database, because every write overwrites the stored number.
 pub fn flushed(db: &DB) -> Result<u64, EngineError> {
     let record = db.get(KEY).map_err(|error| failed(&error))?;
     match record.as_deref().map(<[u8; 8]>::try_from) {

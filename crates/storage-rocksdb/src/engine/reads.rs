@@ -43,7 +43,8 @@ impl RocksEngine {
         Scan::start(self, range, direction, || self.db.raw_iterator_cf_opt(self.family(family), options))
     }
 
-    /// True if `range` lies within one key prefix. Only such a scan may use the prefix bloom filters.
+    /// True if all keys in `range` share their first `state_prefix_bytes` bytes and belong to `Family::State`. Only a
+    /// scan of such a range may use the prefix bloom filters.
     fn is_range_within_one_prefix(&self, family: Family, range: &KeyRange) -> bool {
         let Some(prefix) = range.from.get(..self.options.state_prefix_bytes) else { return false };
         family == Family::State && range.to.starts_with(prefix)

@@ -4,7 +4,7 @@ use rocksdb::WaitForCompactOptions;
 
 use super::*;
 
-/// Copies the files of a running store, to simulate a killed process.
+/// Copies the files of a running store. The copy is what the store would leave on disk if its process were killed now.
 fn killed(folder: &Path) -> tempfile::TempDir {
     let left = tempfile::tempdir().unwrap();
     for entry in std::fs::read_dir(folder).unwrap() {
@@ -26,7 +26,7 @@ fn apply(engine: &RocksEngine, entry: u64) {
 }
 
 /// After a disk-full error, RocksDB flushes by itself once there is space again. The SST files can then hold writes
-/// that our WAL has not synced.
+/// that Conclave's own WAL, which replaces RocksDB's, has not synced.
 #[test]
 fn recovery_keeps_a_prefix_of_writes_when_sst_files_hold_writes_missing_from_the_wal() {
     let folder = tempfile::tempdir().unwrap();

@@ -5,7 +5,7 @@
 //! - the low 32 bits of the record's number
 //! - the number of earlier records that were still unsynced when this record was written
 //!
-//! Conclave 0.1.0 wrote zeros in these eight bytes, so its records carry neither value.
+//! Conclave 0.1.0 wrote zeros in the batch's first eight bytes, so its records carry neither of these two values.
 
 /// Size of the length and checksum that precede the batch in each record.
 const HEAD_BYTES: usize = 8;
@@ -43,9 +43,9 @@ impl<'a> Records<'a> {
         (1..self.rest.len()).any(|at| {
             let Some((head, behind)) = self.rest[at..].split_first_chunk::<HEAD_BYTES>() else { return false };
             let Some((number, unsynced)) = mark(behind) else { return false };
-            // `distance` is the number of records between the invalid record's start and offset `at`. Records have a
-            // minimum size, so a large `distance` proves that no real record starts at `at`. This check rejects most
-            // offsets without computing a checksum.
+            // If a record starts at offset `at`, `distance` is the number of records from the invalid record up to that
+            // one. Records have a minimum size, so only a limited number of them fit before `at`. A larger `distance`
+            // proves that no real record starts at `at`. This check rejects most offsets without computing a checksum.
             let distance = number.wrapping_sub(missing as u32);
             let is_synced = unsynced < distance && distance as usize <= at / (HEAD_BYTES + BATCH_HEAD_BYTES);
             is_synced && self.whole(head, behind, missing + u64::from(distance)).is_some()
@@ -88,8 +88,8 @@ pub fn append(bytes: &mut Vec<u8>, segment: u64, number: u64, synced: u64, batch
     bytes[begin + 4..begin + HEAD_BYTES].copy_from_slice(&checksum.to_le_bytes());
 }
 
-/// Recomputes the checksums of the records in `bytes`, so that the records are valid in `segment`. `first` is the
-/// number of the first record.
+/// Recomputes the checksums of the WAL records in `bytes` for the segment with the number `segment`. A checksum covers
+/// the segment number and the record number. `first` is the number of the first record.
 pub fn recompute_checksums_for_segment(bytes: &mut [u8], segment: u64, first: u64) {
     let (mut rest, mut number) = (bytes, first);
     while let Some((head, behind)) = rest.split_first_chunk_mut::<HEAD_BYTES>() {
@@ -101,7 +101,8 @@ pub fn recompute_checksums_for_segment(bytes: &mut [u8], segment: u64, first: u6
     }
 }
 
-/// Returns the low 32 bits of a record's number, and how many earlier records were unsynced when it was written.
+/// Returns two values from a WAL record's header: the low 32 bits of the record's number, and the count of earlier
+/// records that were not yet synced when it was written.
 fn mark(batch: &[u8]) -> Option<(u32, u32)> {
     let head = batch.first_chunk::<BATCH_HEAD_BYTES>()?;
     Some((u32::from_le_bytes(*head.first_chunk()?), u32::from_le_bytes(*head[4..].first_chunk()?)))

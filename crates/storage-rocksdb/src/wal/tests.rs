@@ -13,16 +13,17 @@ fn add(wal: &Wal, batch: &[u8]) {
     wal.unlock_and_write_if_large(tail).unwrap();
 }
 
-/// Returns a small fake batch. There are only three lengths, because on a real host many batches also have equal
-/// lengths.
+/// Returns a small fake write batch. The batches have only three different lengths, to resemble a real host, where many
+/// batches are equally long.
 fn batch(number: u64) -> Vec<u8> {
     let mut batch = vec![number as u8; 20 + (number % 3) as usize];
     batch[..8].fill(0);
     batch
 }
 
-/// Returns the batches that recovery replays after record `flushed`. The WAL overwrites the first eight bytes of each
-/// batch, so this helper zeroes them again for comparison.
+/// Returns the batches that recovery replays after the WAL record numbered `flushed`. The WAL overwrites the first
+/// eight bytes of each batch. This helper resets them to zero, so that tests can compare the batches with the original
+/// ones.
 fn batches_replayed_after_record(folder: &Path, flushed: u64) -> Result<Vec<Vec<u8>>, EngineError> {
     let mut batches = Vec::new();
     let end = WalFiles::read(folder)?.replay(flushed, |number, batch| {
@@ -121,7 +122,7 @@ fn crash_loses_unsynced_wal_records_and_the_wal_stays_writable() {
     assert_eq!(replayed(folder.path()).unwrap().len(), 5);
 }
 
-/// A power cut may keep the records of a new segment and lose its header.
+/// After a power cut, the records of a new segment may be on disk although the segment's header is not.
 #[test]
 fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let folder = tempfile::tempdir().unwrap();
@@ -139,8 +140,8 @@ fn records_of_a_segment_whose_header_was_lost_are_never_replayed() {
     let found = WalFiles::read(folder.path()).unwrap();
     assert_eq!(found.replay(0, |_, _| Ok(())).unwrap(), 1);
     let wal = found.begin(1).unwrap();
-    // Batch 5 has the same length as the lost batch 2, which it overwrites. The stale records of batches 3 and 4 thus
-    // start exactly where the next record would. Recovery must still not replay them.
+    // Batch 5 overwrites the lost batch 2 and has the same length. The stale records of batches 3 and 4 therefore
+    // follow directly after batch 5, where recovery looks for the next record. Recovery must not replay them.
     add(&wal, &batch(5));
     wal.sync().unwrap();
     assert_eq!(replayed(folder.path()).unwrap(), [batch(5)]);
@@ -162,7 +163,8 @@ fn wal_corruption_is_detected_unless_it_looks_like_a_torn_tail() {
     drop(wal);
     let all: Vec<_> = (17..=30).map(batch).collect();
     assert_eq!(replayed(folder.path()).unwrap(), all);
-    // Byte ranges of the last segment's records, and of its final record.
+    // `length` gives the size on disk of a range of records. It is used below to locate the last segment's records, and
+    // the final one among them.
     let length = |numbers: std::ops::RangeInclusive<u64>| numbers.map(|number| 8 + batch(number).len()).sum::<usize>();
     let records = HEADER_BLOCK as usize..HEADER_BLOCK as usize + length(25..=30);
     let last_record = records.end - length(30..=30)..records.end;

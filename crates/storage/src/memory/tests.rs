@@ -221,7 +221,8 @@ proptest! {
     #[test]
     fn crash_keeps_exactly_the_requested_number_of_unsynced_batches(steps in prop::collection::vec(step(), 1..80)) {
         let engine = Arc::new(MemoryEngine::new());
-        // The contents that a crash may leave: those at the last sync, followed by those after each unsynced batch.
+        // Every state that a crash may leave the store in: first the state at the last sync, then the state after each
+        // unsynced batch.
         let mut states = vec![State::new()];
         let mut views: VecDeque<(Arc<dyn EngineView>, State)> = VecDeque::new();
         for step in &steps {

@@ -34,8 +34,8 @@ impl Settings {
         let sampled = sampled(&mut common);
         let metric_interval = common.parsed("OTEL_METRIC_EXPORT_INTERVAL", duration).unwrap_or(METRIC_INTERVAL);
         let mut ignored = collectors.ignored;
-        // The variables for identity, sampler and export interval matter only if traces or metrics are exported. Warn
-        // about their invalid values only in that case.
+        // The variables for the service's identity, the trace sampler and the export interval matter only if traces or
+        // metrics are exported. Warn about their invalid values only in that case.
         if traces.is_some() || metrics.is_some() {
             ignored.extend(common.ignored);
         }
@@ -134,8 +134,8 @@ fn sampled(variables: &mut Variables<'_>) -> f64 {
     let without_argument = match variables.parsed(SAMPLER, sampler) {
         Some(Sampler::Fixed(part)) => return part,
         Some(Sampler::Ratio) => 1.0,
-        // `OTEL_TRACES_SAMPLER` names an unsupported sampler, so use the default fraction. Do not read
-        // `OTEL_TRACES_SAMPLER_ARG`, because the argument of an unsupported sampler may not be a fraction.
+        // `OTEL_TRACES_SAMPLER` names an unsupported sampler, so trace the default fraction of calls. Ignore
+        // `OTEL_TRACES_SAMPLER_ARG`, which for that sampler might mean something other than a fraction.
         None if is_set => return SAMPLED,
         None => SAMPLED,
     };
@@ -163,8 +163,8 @@ fn ratio(text: &str) -> Result<f64, Rule> {
     text.parse::<f64>().ok().filter(|part| (0.0..=1.0).contains(part)).ok_or("a number from 0 to 1")
 }
 
-/// True if `text`, the value of `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER`, lists `otlp`. The Prometheus page is
-/// served whether or not the value lists `prometheus`.
+/// True if `text`, the value of `OTEL_TRACES_EXPORTER` or `OTEL_METRICS_EXPORTER`, lists `otlp`. The name `prometheus`
+/// is accepted but has no effect, because these variables do not control the Prometheus metrics page.
 fn exporters_include_otlp(text: &str) -> Result<bool, Rule> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_ascii_lowercase()).collect();
     let are_known = names.iter().all(|name| ["otlp", "none", "prometheus"].contains(&name.as_str()));

@@ -49,7 +49,7 @@ impl<'a> Variables<'a> {
         names.iter().find_map(|name| self.parsed(name, &parse))
     }
 
-    /// Splits a variable's value at commas.
+    /// Returns the comma-separated values of the environment variable `name`.
     pub fn list(&self, name: &str) -> Vec<&'a str> {
         let parts = self.get(name).unwrap_or_default().split(',').map(str::trim);
         parts.filter(|part| !part.is_empty()).collect()

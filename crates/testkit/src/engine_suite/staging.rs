@@ -1,7 +1,8 @@
 //! Tests of staging, which replaces a key range atomically.
 //!
-//! Each test runs once with few key-value pairs and once with many. An engine may handle the two cases differently: the
-//! RocksDB engine writes few pairs as a batch, and ingests many as SST files.
+//! Each test runs once with few key-value pairs and once with many, because an engine may handle the two cases
+//! differently. The RocksDB engine uses a write batch for a small number of pairs, and ingests SST files for a large
+//! number.
 
 use std::sync::Arc;
 
@@ -147,7 +148,7 @@ pub fn range_replacement_rejects_keys_out_of_order_or_out_of_range(open: &impl O
     assert_eq!(keys(engine.scan(Family::State, replaced())), [&[2][..]]);
 }
 
-/// Another thread keeps replacing the range, alternately with many and with few pairs.
+/// Reads a key range while another thread keeps replacing it, alternately with many and with few key-value pairs.
 pub fn readers_see_the_whole_old_range_or_the_whole_new_one(open: &impl OpenStore) {
     const GENERATIONS: u8 = 12;
     let engine = open();

@@ -32,7 +32,8 @@ pub(super) struct Dispatcher {
 /// Queued calls of each Raft group. A group is in the map if and only if a task is working through that group's calls.
 type Groups = Arc<Mutex<HashMap<GroupId, VecDeque<Incoming>>>>;
 
-/// A received call. Its semaphore permits count it against the stream's limits on calls and bytes until it is dropped.
+/// A received call. Until it is dropped, it holds semaphore permits that count against the stream's limits on calls and
+/// bytes.
 struct Incoming {
     request_id: u64,
     call: PeerCall,
@@ -130,7 +131,8 @@ impl Dispatcher {
     }
 }
 
-/// Returns a group's next queued call. If there is none, removes the group's entry to mark that its task has ended.
+/// Returns a Raft group's next queued call. If there is none, removes the group's queue from `groups`. A missing queue
+/// means that no task is handling the group's calls.
 fn next_queued_call(groups: &Groups, group: GroupId) -> Option<Incoming> {
     let mut groups = groups.lock();
     let next = groups.get_mut(&group).and_then(VecDeque::pop_front);

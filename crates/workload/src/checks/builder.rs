@@ -93,7 +93,7 @@ impl HistoryBuilder {
         self
     }
 
-    /// Appends an acknowledged send of one item.
+    /// Appends a successful send of one item to the history.
     pub fn send(self, writer: u32, serial: u32, item: u64, revision: u64) -> HistoryBuilder {
         self.send_with_options(ItemOptions::default(), writer, serial, item, revision)
     }
@@ -148,7 +148,7 @@ impl HistoryBuilder {
         self.then(extend(delivery, lease_ms), Outcome::Ok { revision, answer: Answer::Acked { results: vec![result] } })
     }
 
-    /// Appends one delivery through a newly opened stream of `consumer`.
+    /// Appends to the history one delivery that `consumer` receives on a newly opened stream.
     pub fn handed(
         self,
         consumer: u32,

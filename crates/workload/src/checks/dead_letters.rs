@@ -1,6 +1,7 @@
 //! Checks that each dead letter (an item that was moved to a dead-letter queue) has a correct delivery history.
 //!
-//! - The item was sent to the queue that the dead letter names, and has the right item number.
+//! - The item was sent to the queue that the dead letter names as its source, and had the item number that the dead
+//!   letter states.
 //! - The item was rejected by a consumer, or delivered at least `max_attempts` times.
 //! - The item was delivered at most `max_attempts` × `DELIVERIES_PER_ATTEMPT` times.
 //! - No consumer acked the item.
@@ -12,9 +13,9 @@ use super::deliveries::{self, Kind, ObservedDelivery, Settlement};
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, DeadLetter, DeadLetterReason, Failure, History, Value, numbered};
 
-/// Maximum number of deliveries that can count as a single attempt towards `max_attempts`. When a consumer crashes
-/// while it holds several items, the queue cannot tell which item caused the crash. The queue therefore counts only
-/// every ninth delivery that ends in such a crash.
+/// Maximum number of deliveries that can together count as one attempt towards `max_attempts`. When a consumer crashes
+/// while it holds several items, the queue cannot tell which item caused the crash. Of an item's deliveries that end in
+/// such a crash, the queue therefore counts only every ninth.
 const DELIVERIES_PER_ATTEMPT: u32 = 9;
 
 pub fn check(history: &History, room: usize) -> Vec<String> {
@@ -80,7 +81,7 @@ fn check_delivery_limit(history: &History, all: &[ObservedDelivery<'_>]) -> Vec<
     all.iter().filter(too_often).map(told).collect()
 }
 
-/// Checks the queue and the item number that the dead letter names.
+/// Checks that the dead letter correctly records its original queue and its item number in that queue.
 fn check_source_queue_and_item_number(
     history: &History,
     letter: &DeadLetter,

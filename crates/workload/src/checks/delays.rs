@@ -40,23 +40,24 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// A nacked delivery attempt, and the earliest time of the next delivery.
+/// A nacked delivery attempt, and the earliest time at which the item may be delivered again.
 struct Wait<'a> {
     attempt: u32,
     ready: u64,
     nack: &'a Operation,
 }
 
-/// Returns the earliest time at which each test value may be delivered. If a value was sent several times under one
-/// message id, any of the sends may have created the item. The delay is therefore counted from the first send.
+/// Returns, for each value that the workload sent, the earliest time at which its item may be delivered: the send time
+/// plus the delay. If a value was sent several times under one message id, any of the sends may have created the item.
+/// The first send gives the earliest time, so it is the one that counts.
 fn delayed(history: &History, room: usize) -> BTreeMap<Value, (u64, &Operation)> {
     let mut ready: BTreeMap<Value, (u64, &Operation)> = BTreeMap::new();
     for operation in history.of_room(room) {
         let Call::Send { values, options, .. } = &operation.call else { continue };
         for (value, options) in values.iter().zip(options) {
             let at = operation.invoked.saturating_add(options.delay_ms * 1_000);
-            // If the value was sent before, keep the earlier time. A resend has the same delay, so it can only give a
-            // later time.
+            // If the value was sent before, keep the time computed from the first send. A resend starts later and has
+            // the same delay, so it cannot make the item ready earlier.
             ready.entry(*value).or_insert((at, operation));
         }
     }
@@ -87,7 +88,7 @@ mod tests {
         let unheard = || HistoryBuilder::begin().then(single_item_send_call(LATER, value(1, 1)), unknown());
         assert_eq!(received(unheard().wait_ms(1_000), 1).len(), 1, "sent or not, it is not ready");
         // The first send has an unknown outcome, and the item is resent 3 s later. The first send may have created the
-        // item, so a delivery is valid once the delay has passed since the first send.
+        // item, so the item's delivery delay may count from the first send instead of the second.
         assert!(received(unheard().wait_ms(3_000).send_with_options(LATER, 1, 1, 1, 1).wait_ms(1_500), 1).is_empty());
     }
 

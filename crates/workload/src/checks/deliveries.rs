@@ -1,5 +1,5 @@
-//! Extracts a history's deliveries, from both receive calls and streams, and the calls that settle them. Several checks
-//! share this code.
+//! Extracts the deliveries from a history, whether they came through receive calls or streams. Also extracts the calls
+//! that ack or nack those deliveries. Several checks share this code.
 
 use super::order::told;
 use crate::history::{AckResult, Answer, Call, Delivery, History, Operation, Received, StreamDelivery};
@@ -12,8 +12,8 @@ pub struct ObservedDelivery<'a> {
     pub lease_us: u64,
     /// Time at which the consumer started the receive call, or opened the stream, that returned this delivery.
     pub asked: u64,
-    /// Earliest time at which the lease can have started. A stream stays open for many deliveries, so this time can be
-    /// later than `asked`.
+    /// Earliest time at which the lease can have started. For a delivery on a stream, this time can be later than
+    /// `asked`, the time at which the stream was opened.
     pub since: u64,
     /// Time at which the consumer received the delivery.
     pub at: u64,
@@ -22,7 +22,8 @@ pub struct ObservedDelivery<'a> {
     /// The consumer whose stream carried the delivery, or `None` for a receive call. A consumer that reopens its stream
     /// may get the same delivery again.
     pub consumer: Option<u32>,
-    /// Time at which the consumer next reopened its stream. Reopening can end the consumer's leases early.
+    /// Time at which the consumer first reopened its stream after this delivery. Reopening can end the consumer's
+    /// leases early.
     pub next_asked: Option<u64>,
     source: Source<'a>,
 }
@@ -83,8 +84,8 @@ pub fn all(history: &History, room: usize) -> Vec<ObservedDelivery<'_>> {
             asked: handed.asked,
             since: match handed.revision {
                 Some(revision) => times.since(revision).max(handed.asked),
-                // The server repeated a delivery from the consumer's earlier stream, without the revision that created
-                // the lease. The only known bound is that the lease began after the item was sent.
+                // The server repeated a delivery from the consumer's earlier stream, and did not report the revision
+                // that created the lease. The checker then knows only that the lease began after the item was sent.
                 None => times.since(handed.received.sent_revision + 1),
             },
             at: handed.at,
@@ -143,7 +144,7 @@ pub enum Kind {
 }
 
 impl Settlement<'_> {
-    /// True if the call took effect.
+    /// True if the server reported that the ack, nack, rejection or lease extension took effect.
     pub fn counted(&self) -> bool {
         self.result == Some(AckResult::Acked)
     }

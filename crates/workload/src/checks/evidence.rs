@@ -23,12 +23,12 @@ pub struct Tally {
     pub faults: BTreeMap<String, u64>,
 }
 
-/// The minimum counts that a run needs in order to pass.
+/// Minimum numbers of operations, events and faults that a test run must contain in order to pass.
 #[derive(Debug, Clone)]
 pub struct Demand {
     /// Minimum number of acknowledged operations for each of the [`Demand::KINDS`].
     pub operations: u64,
-    /// Minimum number of acknowledged items of 1 KiB or more.
+    /// Minimum number of queue items of 1 KiB or more whose send the server has acknowledged.
     pub large_items: u64,
     /// Minimum number of faults of each kind.
     pub faults: Vec<(String, u64)>,
@@ -36,9 +36,9 @@ pub struct Demand {
     pub faults_in_all: u64,
 }
 
-/// Name under which acknowledged large items are counted.
+/// Name of the activity counter for large queue items whose send was acknowledged.
 const LARGE: &str = "large item";
-/// Names under which the events of key-value state are counted.
+/// Names of the activity counters for the events of key-value state.
 const WATCHED_CHANGE: &str = "change of an entry received by a watcher";
 const EXPIRED_ENTRY: &str = "expired entry";
 const SNAPSHOT_AFTER_GAP: &str = "snapshot after a gap";
@@ -48,15 +48,15 @@ impl Demand {
     /// Operations that every workload performs.
     pub const KINDS: [&str; 7] = ["post", "send", "receive", "ack", "push", "get room", "describe document"];
 
-    /// Less frequent operations. To pass, a run needs at least `Demand::operations / 20` acknowledged operations of
-    /// each of these kinds.
+    /// Kinds of operations that the workload performs less often. A test run passes only if each kind has at least
+    /// `Demand::operations / 20` acknowledged operations.
     pub const RARE: [&str; 7] = ["post again", "nack", "reject", "extend", "put entry", "get entry", counts::COMMIT];
 
     /// Queue events that a run must observe. To pass, a run needs at least `Demand::operations / 20` of each event.
     pub const OBSERVED_EVENTS: [&str; 3] = ["delivery by a stream", "item left out as a duplicate", "dead letter"];
 
-    /// Events of key-value state that a run must observe. Each needs the same minimum count as the queue events in
-    /// `OBSERVED_EVENTS`.
+    /// Names of the key-value events that must occur in a run for it to pass. Each must occur at least as often as is
+    /// required of the queue events in `OBSERVED_EVENTS`.
     pub const OBSERVED_STATE_EVENTS: [&str; 2] = [WATCHED_CHANGE, EXPIRED_ENTRY];
 
     pub fn new(operations: u64) -> Demand {
@@ -93,7 +93,7 @@ impl Demand {
         missing
     }
 
-    /// Describes every requirement that the run has not met.
+    /// Describes each kind of operation, event or fault that occurred too rarely for the test run to pass.
     pub fn missing(&self, history: &History, tally: &Tally) -> Vec<String> {
         let mut missing = self.missing_operations(tally);
         let rare = self.operations.div_ceil(20);
@@ -137,7 +137,8 @@ impl Tally {
     /// occur.
     pub const STATE_EVENTS: [&str; 4] = [WATCHED_CHANGE, EXPIRED_ENTRY, SNAPSHOT_AFTER_GAP, ENTRY_FOUND_GONE];
 
-    /// Names of the commit-related events that the checker counts. A short run may lack some of them.
+    /// Names of the commit-related events that the checker counts. In a short run, some of these events may never
+    /// occur.
     pub const COMMIT_EVENTS: [&str; 7] = counts::EVENTS;
 
     /// Returns the names of the [`Tally::STATE_EVENTS`] and the [`Tally::COMMIT_EVENTS`].

@@ -90,12 +90,13 @@ fn complaints(group: u16, items: &[(u64, Item<'_>)]) -> Vec<String> {
 }
 
 impl Item<'_> {
-    /// Returns the delivery with the lowest known revision.
+    /// Returns the item's earliest delivery, ignoring deliveries whose revision is unknown.
     fn first(&self) -> Option<&ObservedDelivery<'_>> {
         self.deliveries.iter().filter(|got| got.revision.is_some()).min_by_key(|got| got.revision)
     }
 
-    /// Returns true if the item was, or may have been, acknowledged or dead-lettered before this revision.
+    /// Returns true if the item was, or may have been, acknowledged or dead-lettered before `revision`. If the revision
+    /// of an ack is unknown, the ack counts if it was sent before the time `at`.
     fn may_be_acked_or_dead_lettered_before(&self, revision: u64, at: u64) -> bool {
         let died = self.died.is_some_and(|died| died < revision);
         died || self.acks.iter().any(|ack| match ack.operation.revision() {

@@ -31,7 +31,7 @@ struct Item<'a> {
 #[derive(Clone, Copy)]
 struct Lease<'a> {
     attempt: u32,
-    /// The first delivery of this attempt, used in violation messages.
+    /// The first delivery that a client received with this attempt number. Messages about violations describe it.
     got: ObservedDelivery<'a>,
     since: u64,
     until: u64,
@@ -95,15 +95,16 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// Returns the earliest time at which the lease may have ended, without subtracting `ALLOWANCE_US`.
+    /// Returns the earliest time at which the lease may have ended. The result does not include the tolerance for
+    /// timing errors (`ALLOWANCE_US`).
     fn earliest_possible_lease_end(&self, lease: &Lease<'_>) -> u64 {
         let mine = || self.settlements.iter().filter(|settlement| settlement.delivery.attempt == lease.attempt);
         let extended = |settlement: &Settlement<'_>| match settlement.kind {
             Kind::Extend { lease_us } => Some(settlement.operation.invoked.saturating_add(lease_us)),
             _ => None,
         };
-        // The last successful extension sets the expiry. A consumer waits for each reply before its next call, so the
-        // cluster applied the extensions in the order of the history.
+        // The last successful lease extension sets the lease's expiry. A consumer waits for each reply before its next
+        // call, so the cluster applied the extensions in the order in which the history records them.
         let counted = mine().filter(|settlement| settlement.counted()).filter_map(extended).next_back();
         let mut end = counted.unwrap_or(lease.since.saturating_add(lease.got.lease_us));
         end = end.min(lease.got.next_asked.unwrap_or(u64::MAX));
@@ -147,8 +148,8 @@ impl<'a> Item<'a> {
         for settlement in self.settlements.iter().filter(|settlement| settlement.counted()) {
             let Some(revision) = settlement.operation.revision() else { continue };
             let attempt = settlement.delivery.attempt;
-            // A lease extension creates no revision; its reply carries the room's current revision. If a redelivery
-            // created exactly that revision, the redelivery happened before the extension.
+            // A lease extension creates no revision; its reply carries the room's current revision. A redelivery that
+            // has this same revision therefore happened before the extension.
             let is_extension = matches!(settlement.kind, Kind::Extend { .. });
             let newer = self.leases.iter().find(|newer| {
                 let is_before = |made: u64| made < revision || is_extension && made == revision;
@@ -280,9 +281,9 @@ mod tests {
         let other = with_stream_delivery(sent(), 1, Some(2)).handed(8, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&other.end(), 0).len(), 1);
         assert_eq!(check(&again(with_stream_delivery(sent(), 1, Some(2)), 1, 3).end(), 0).len(), 1);
-        // The consumer opens its stream at the start. A send 10 s later gets revision 5, and the lease gets revision 6,
-        // so the lease cannot have begun before that send. The lease is therefore still running, and an immediate
-        // redelivery is a violation.
+        // The consumer opens its stream at the start. A send 10 s later gets revision 5, and the lease of item 1 gets
+        // revision 6. The lease therefore began after that send, not when the stream opened, and cannot have expired
+        // yet. An immediate redelivery is a violation.
         let late = HistoryBuilder::begin().send(1, 1, 1, 1).wait_ms(10_000).send(1, 2, 2, 5);
         let soon = again(late.add_stream_delivery(1, 7, value(1, 1), delivery(1, 1), 1, Some(6)), 2, 7);
         assert_eq!(check(&soon.end(), 0).len(), 1);

@@ -1,8 +1,8 @@
 //! Checks the invariant *one effect for each write*. A client may retry a write, by resuming its session or by reusing
 //! a request id. The write must take effect only once, and the retry must get the original reply.
 //!
-//! Two sends with the same message id must create at most one queue item. If the second send starts after the first was
-//! acknowledged, the server must report the second as a duplicate.
+//! Two sends with the same message id must create at most one queue item. If the second send starts after the server
+//! acknowledged the first, the server must report the second send as a duplicate.
 
 use std::collections::BTreeMap;
 
@@ -140,8 +140,8 @@ mod tests {
         let once = || HistoryBuilder::begin().send_with_options(named, 2, 1, 1, 1);
         assert_eq!(check(&once().duplicate(named, value(2, 1), 1, 1).end(), 0), Vec::<String>::new());
         assert_eq!(check(&once().send_with_options(named, 2, 1, 2, 2).end(), 0).len(), 1);
-        // Two sends share a message id. The second send may create the item if the first has an unknown outcome, as
-        // here, or if the two sends are concurrent.
+        // Two sends share a message id. Normally the second is a duplicate and creates no item. It may create the item
+        // if the first send has an unknown outcome, as here, or if the two sends are concurrent.
         let doubtful = || {
             HistoryBuilder::begin()
                 .then(single_item_send_call(named, value(2, 1)), unknown())

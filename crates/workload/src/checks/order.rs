@@ -1,4 +1,4 @@
-//! Checks the order of operations in a linear scan, using the room revision that each reply carries.
+//! Checks the order of operations by the room revision that each reply carries. One pass over the operations is enough.
 //!
 //! *Revisions agree with real time*: if operation B starts after A was answered, B's revision is higher than A's. If B
 //! changed nothing, its revision may also equal A's. This rule catches:
@@ -30,7 +30,8 @@ pub fn check_real_time_order(history: &History, room: usize) -> Vec<String> {
             }
         }
         let (Some(revision), Some((floor, answer))) = (operation.revision(), newest) else { continue };
-        // A retried post is exempt from this check, because it returns the old revision of the original post.
+        // A retried post is exempt from this check, because its reply repeats the revision of the first attempt, which
+        // may be old.
         let is_repetition = matches!(operation.call, Call::Post { again: true, .. });
         let agrees = if operation.certainly_created_revision() { revision > floor } else { revision >= floor };
         if !agrees && !is_repetition {

@@ -1,14 +1,14 @@
-//! Checks that clients never read data that no client wrote. Every logged message must come from a post to the same
-//! room, every delivered item from a send, and all document text from a pushed update. The server must not have
-//! rejected that write. Bodies are compared byte for byte.
+//! Checks that clients never read data that no client wrote. Every message in a room's log must come from a post to
+//! that room, every delivered item from a send, and all document text from a pushed update. A post, send or push that
+//! the server rejected does not count. Bodies are compared byte for byte.
 
 use std::collections::BTreeMap;
 
 use super::deliveries;
 use crate::history::{Answer, Call, History, Outcome, Value, Values, tokens};
 
-/// The test values that clients wrote as messages, queue items and document text. Each value maps to true if the server
-/// rejected all writes of it.
+/// The test values that clients tried to write as messages, queue items and document text. Each value maps to true if
+/// the server rejected every attempt to write it.
 struct Asked {
     messages: BTreeMap<Value, bool>,
     items: BTreeMap<Value, bool>,
@@ -82,8 +82,8 @@ impl Asked {
             };
             let was_refused = matches!(operation.outcome, Outcome::Refused { .. });
             for value in operation.values() {
-                // A value counts as rejected only if every write of it was rejected, because a resend may have
-                // succeeded.
+                // A value counts as rejected only if every attempt to write it was rejected. After one rejected
+                // attempt, a resend of the same value may have succeeded.
                 kind.entry(*value).and_modify(|refused| *refused &= was_refused).or_insert(was_refused);
             }
         }

@@ -15,7 +15,8 @@ use crate::history::{AckResult, Answer, Call, History, Operation, Value, numbere
 /// The recorded send, deliveries and acks of one item.
 #[derive(Default)]
 struct Item<'a> {
-    /// The item's test value and the revision of its send, if the server acknowledged the send.
+    /// The value that the test put into the item, and the revision at which the item was sent. `None` if the server did
+    /// not acknowledge the send.
     sent: Option<(Value, u64)>,
     deliveries: Vec<ObservedDelivery<'a>>,
     /// Successful acks of the item's deliveries.
@@ -61,8 +62,8 @@ fn emptied(history: &History, room: usize) -> BTreeSet<u16> {
     left.filter(|(left, _)| **left == 0).map(|(_, queue)| queue).collect()
 }
 
-/// Records a send's new items in `items` and its duplicates in `repeated`. Reports item numbers that were assigned
-/// twice.
+/// Records a send's new items in `items`, and the items that the server skipped as duplicates in `repeated`. Returns a
+/// violation for each item number that was assigned twice.
 fn record_sent_items<'a>(
     operation: &'a Operation,
     items: &mut BTreeMap<(u16, u64), Item<'a>>,
@@ -85,8 +86,8 @@ fn record_sent_items<'a>(
     found
 }
 
-/// Finds lost items: the server dropped a sent item as a duplicate, but the history shows no original item with that
-/// value.
+/// Finds items that deduplication lost. The server dropped such an item as a duplicate, but the history shows no
+/// original item with the same value.
 fn find_duplicates_without_original(
     history: &History,
     room: usize,
@@ -220,8 +221,8 @@ mod tests {
         assert_eq!(check(&acked(handed(Some(2))).end(), 0), Vec::<String>::new());
         let back = acked(handed(Some(2))).handed(7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&back.end(), 0).len(), 1, "a new stream hands out what was acknowledged");
-        // If the stream was opened before the ack, repeating the acked delivery is valid: the server may have sent the
-        // repetition before the ack arrived.
+        // A stream that was opened before the ack may repeat the acked delivery, because the server may have resent the
+        // delivery before the ack arrived.
         let on_its_way = acked(handed(Some(2))).add_stream_delivery(1, 7, value(1, 1), delivery(1, 1), 1, None);
         assert_eq!(check(&on_its_way.end(), 0), Vec::<String>::new());
     }

@@ -2,8 +2,8 @@
 //! read's revision, and no update with a higher revision. A queue's reported size must lie between a lower and an upper
 //! bound computed from the history.
 //!
-//! The exact size cannot be computed. Sends and acks with unknown outcomes may or may not have taken effect, and items
-//! may have been dead-lettered at any time.
+//! The exact queue size cannot be computed from the history. Sends and acks with unknown outcomes may or may not have
+//! taken effect, and items may have been dead-lettered at any time.
 
 use std::collections::BTreeSet;
 
@@ -39,7 +39,7 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// A push that was acknowledged.
+/// A document update that the server acknowledged.
 struct Push {
     document: u16,
     revision: u64,

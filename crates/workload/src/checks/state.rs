@@ -1,11 +1,12 @@
-//! Checks a room's key-value state. Every change has its own revision, so the checks compare each operation with the
-//! changes in revision order, and need no search for a linearization.
+//! Checks a room's key-value state. The checks need not search for a linearization, because every change has its own
+//! revision, which gives the order. They compare each operation with the changes in that order.
 //!
-//! Entries are linearizable if revisions agree with real time ([`order`](super::order)) and the checks of [`writes`],
-//! [`reads`] and [`conditions`] hold. [`watchers`] and [`expiry`] check the other guarantees of `docs/state.md`.
+//! The key-value entries are linearizable if the order of revisions agrees with real time ([`order`](super::order)),
+//! and if the checks in [`writes`], [`reads`] and [`conditions`] pass. [`watchers`] and [`expiry`] check the other
+//! guarantees of `docs/state.md`.
 //!
-//! A room drops old changes, so the [`timeline`] can have ranges of revisions whose changes are not known. A check that
-//! would need a change from such a range is skipped.
+//! A room deletes old changes, so the [`timeline`] can have ranges of revisions whose changes are unknown. A check is
+//! skipped if it needs one of these unknown changes.
 
 mod bounds;
 #[cfg(test)]
@@ -19,7 +20,7 @@ pub mod writes;
 
 use std::fmt::Display;
 
-/// Formats an entry or a change for a violation message.
+/// Formats an entry or a change for a violation message. Returns the word "nothing" for `None`.
 fn format_or_say_nothing(found: Option<impl Display>) -> String {
     found.map_or_else(|| "nothing".to_owned(), |found| found.to_string())
 }

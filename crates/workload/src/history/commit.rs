@@ -66,7 +66,7 @@ pub enum CommitReply {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkerDelivery {
     pub delivery: Delivery,
-    /// Number of the commit that sent the item; `None` if the item's body is not a number.
+    /// Number of the commit that sent the item, parsed from the item's body. `None` if the body is not a number.
     pub sent_by: Option<usize>,
     pub sent_revision: u64,
     /// The room's revision when the item was leased.
@@ -78,7 +78,8 @@ pub struct WorkerDelivery {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listing {
     pub prefix: String,
-    /// Last revision of a commit that was acknowledged before the read started; 0 if none was recorded.
+    /// A revision that this read must include: the last revision of a commit that was acknowledged before the read
+    /// started. 0 if no such commit was recorded.
     pub acknowledged_before: u64,
     pub revision: u64,
     pub entries: Vec<Entry>,
@@ -89,14 +90,17 @@ pub struct Listing {
 pub struct CommitWatch {
     pub watcher: u32,
     pub method: WatchMethod,
-    /// Revision of the watcher's snapshot; 0 for WatchRoom, which starts at the room's first event.
+    /// Revision of the snapshot with which the watcher started. 0 for WatchRoom, which has no snapshot and starts at
+    /// the room's first event.
     pub after_revision: u64,
     pub batches: Vec<WatchedBatch>,
     /// The watcher's cursor: it should have received every event up to this revision.
     pub complete_to: u64,
-    /// Number of streams that the watcher opened at its cursor. Automatic reconnects are not counted.
+    /// Number of times that the watcher opened a new stream to resume after `complete_to`. Automatic reconnects by the
+    /// client library are not counted.
     pub resumes: u32,
-    /// Descriptions of gaps, of unexpected events, and of attempts to resume that the server rejected.
+    /// Descriptions of what the watcher should never see: a gap in the events, an unexpected event, or a refusal to
+    /// resume the stream.
     pub protocol_errors: Vec<String>,
 }
 
@@ -127,7 +131,7 @@ pub struct CommitEvent {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CommitEventKind {
-    /// `value` is `None` if the entry's value is not an integer.
+    /// The state entry `key` was written. `value` is `None` if the entry's value is not an integer.
     Written { key: String, value: Option<i64> },
     /// A message was posted. `commit` is the commit number in the message's body, or `None` if the body is not a
     /// number.
@@ -137,7 +141,7 @@ pub enum CommitEventKind {
 /// The final state of the room, read with all hosts up and no writers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FinalCommitRoomState {
-    /// The revision at which the queue's two counters were read.
+    /// The room's revision when `items_sent` and `items_acked` were read from the queue.
     pub queue_revision: u64,
     pub items_sent: u64,
     pub items_acked: u64,
@@ -147,7 +151,7 @@ pub struct FinalCommitRoomState {
 }
 
 impl Commit {
-    /// Returns the first and the last revision from the first successful reply.
+    /// Returns the range of revisions that the commit created, as reported by its first successful reply.
     pub fn acknowledged_revisions(&self) -> Option<(u64, u64)> {
         self.replies.iter().find_map(|reply| match reply {
             CommitReply::Committed { first_revision, revision, .. } => Some((*first_revision, *revision)),
@@ -155,15 +159,17 @@ impl Commit {
         })
     }
 
-    /// Returns true if the commit certainly had no effect. If the room refused one attempt, attempts with an unknown
-    /// outcome had no effect either, because the room gives all attempts with one request id the same result.
+    /// Returns true if the commit certainly had no effect. All attempts to send a commit use the same request id, and
+    /// the room gives them all the same result. So if the room refused one attempt, the attempts with an unknown
+    /// outcome had no effect either.
     pub fn is_refused(&self) -> bool {
         let is_refusal_by_room = |reply: &_| matches!(reply, CommitReply::LeaseLost | CommitReply::ConditionFailed);
         self.replies.iter().any(is_refusal_by_room)
             || self.replies.iter().all(|reply| matches!(reply, CommitReply::Refused { .. }))
     }
 
-    /// Returns the replies that report the room's decision on the commit.
+    /// Returns the replies that state how the room decided the commit. Skips `Refused` and `Unknown` replies, which
+    /// carry no such decision.
     pub fn decisions(&self) -> impl Iterator<Item = &CommitReply> {
         self.replies.iter().filter(|reply| !matches!(reply, CommitReply::Refused { .. } | CommitReply::Unknown { .. }))
     }

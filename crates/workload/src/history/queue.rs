@@ -23,7 +23,8 @@ pub struct ItemOptions {
     pub group: Option<u16>,
     /// True if the item was sent with a message id for deduplication. The id is the item's test value, such as `w3-17`.
     pub named: bool,
-    /// True if the item is a resend: its message id was sent shortly before, whether or not that send succeeded.
+    /// True if the item is a resend: an item with the same message id was sent shortly before, whether or not that send
+    /// succeeded.
     pub again: bool,
     /// Length of the item's body if the body is large; `None` if it is small.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -33,7 +34,7 @@ pub struct ItemOptions {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Received {
     pub delivery: Delivery,
-    /// `None` if the body is corrupt or was not sent by the workload.
+    /// The value that the item's body encodes. `None` if the body is corrupt or was not sent by the workload.
     pub value: Option<Value>,
     /// Revision at which the item was sent, according to the delivery.
     pub sent_revision: u64,
@@ -67,12 +68,13 @@ pub struct StreamDelivery {
 /// A dead letter found at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
-    /// Index of the queue in whose dead-letter queue the item was found.
+    /// Index of the item's original queue. The item was found in the dead-letter queue of that queue.
     pub of: u16,
-    /// Queue and item number that the dead letter names as its origin.
+    /// Name of the queue that the dead letter came from, according to the dead letter itself. `item` is the item's
+    /// number in that queue.
     pub queue: String,
     pub item: u64,
-    /// `None` if the body is corrupt or was not sent by the workload.
+    /// The value that the item's body encodes. `None` if the body is corrupt or was not sent by the workload.
     pub value: Option<Value>,
     pub reason: DeadLetterReason,
     /// Number of times that the item was delivered.

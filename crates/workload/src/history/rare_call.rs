@@ -1,7 +1,7 @@
 //! History types for the less frequent operations: creating and deleting rooms, renaming and deleting documents,
 //! presence, and ephemeral messages.
 //!
-//! These operations include room deletions, so they use separate rooms: the main workload's rooms must never be
+//! These operations run in rooms of their own, because they delete rooms, and the main workload's rooms must never be
 //! deleted. A separate check verifies that creating, reading, updating and deleting rooms is linearizable.
 
 use serde::{Deserialize, Serialize};
@@ -28,8 +28,8 @@ pub enum RareCall {
     GetRoom {
         room: u16,
     },
-    /// Stores `label` in the room's metadata. `expected` is set if the update has an etag precondition. It holds the
-    /// label that the client read together with the etag.
+    /// Stores `label`, a number that identifies this update, in the room's metadata. `expected` is set if the update is
+    /// conditional on an etag. `expected` then holds the label that the room had when the client read that etag.
     UpdateRoom {
         room: u16,
         label: u32,
@@ -55,11 +55,12 @@ pub enum RareCall {
 #[serde(rename_all = "snake_case")]
 pub enum RareOutcome {
     Done,
-    /// The room exists, and its metadata holds this number, which identifies the last create or update.
+    /// The room exists, and its metadata holds this number. The number shows which create or update call last wrote the
+    /// metadata.
     Label(u32),
     /// The room does not exist.
     Absent,
-    /// The room already exists.
+    /// The room could not be created, because it already exists.
     Present,
     /// The room exists, but the etag precondition failed.
     Mismatch,

@@ -1,7 +1,7 @@
 //! Records the use of a room's key-value state: writes, entries, their changes, and the events that watchers received.
 //!
-//! Values are integers. No two writes use the same number, so a change shows which write caused it. Times that end in
-//! `_ms` are on the shard's clock, and cannot be compared with the other times of a history.
+//! Values are integers. No two writes use the same number, so a change shows which write caused it. Fields whose names
+//! end in `_ms` hold times on the shard's clock, which cannot be compared with the other times of a history.
 
 use std::fmt;
 
@@ -51,7 +51,8 @@ pub enum ChangeKind {
     Expired,
 }
 
-/// The changes that a room still keeps at the end of a run: all changes after `after_revision`, oldest first.
+/// The changes of a room's key-value state that the room still stores at the end of a test run: all changes after
+/// `after_revision`, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeptChanges {
     pub after_revision: u64,
@@ -72,9 +73,10 @@ pub struct Watch {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchSpan {
     pub prefix: String,
-    /// The revision after which a gap started, if a gap preceded the snapshot.
+    /// Set if, before the snapshot, the server reported a gap (changes that it no longer retains). The gap starts after
+    /// this revision.
     pub gap_after: Option<u64>,
-    /// Time at which the watcher opened the stream that carried the snapshot.
+    /// Time at which the watcher opened the stream on which it received `snapshot`.
     pub opened: u64,
     /// Time at which the snapshot was complete.
     pub received: u64,

@@ -1,8 +1,9 @@
-//! Test values that identify the write they came from. Each value is written once, by one writer.
+//! Unique values for the workload to write. Each value is written once, by one writer, so a value that is read
+//! identifies its write.
 //!
 //! The body of a message or queue item holds the value, the body length, and padding derived from both. A reader can
-//! recompute the body, and so detects any wrong or missing byte. In a document, a value appears as a text token such as
-//! `[w3-17]`. Editors insert whole tokens and never edit inside a token.
+//! recompute the body, and so detects any wrong or missing byte. In a document, a value appears as a short text such as
+//! `[w3-17]`. Editors insert each such text in one piece, and never edit inside it.
 
 use std::fmt;
 use std::num::ParseIntError;
@@ -24,7 +25,8 @@ pub struct Value {
 }
 
 impl Value {
-    /// Returns a small item body for this value. The value determines the body's length.
+    /// Returns a small item body for this value. The body's length is pseudo-random, but always the same for the same
+    /// value.
     pub fn body(self) -> Bytes {
         self.body_with_length(SMALL_BYTES.0 + (self.padding(0)() % SMALL_BYTES.1) as usize)
     }
@@ -53,7 +55,8 @@ impl Value {
         }
     }
 
-    /// Parses the value from a body. Returns `None` if any byte is missing or wrong.
+    /// Parses the test value that a message or item body encodes. Returns `None` unless the body has exactly the bytes
+    /// that are generated for that value.
     pub fn parse_from_body(body: &[u8]) -> Option<Value> {
         let mut words = body.splitn(3, |byte| *byte == b' ').map(str::from_utf8);
         let value: Value = words.next()?.ok()?.parse().ok()?;
@@ -127,7 +130,7 @@ impl TryFrom<String> for Value {
 /// A set of values, stored compactly as ranges of serial numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Values {
-    /// Sorted ranges, each as (writer, first serial, last serial).
+    /// Sorted ranges of values, each as (writer number, first serial number, last serial number).
     runs: Vec<(u32, u32, u32)>,
     /// Invalid parts of the document: text that is not a token such as `[w3-17]`, and tokens that occur twice.
     pub odd: Vec<String>,
@@ -199,8 +202,8 @@ mod tests {
             assert_eq!(Value::parse_from_body(&body[..length]), None, "{length}");
         }
         assert_eq!(Value::parse_from_body(&[&body[..], &[0]].concat()), None);
-        // Splice the first 100 bytes of one body onto the rest of a body with another length. The padding depends on
-        // the length, so the spliced body must not parse.
+        // Join the first 100 bytes of one body to the rest of a body that has a different length. A body's padding
+        // bytes depend on its length, so the joined body must not parse.
         let other = value(3, 17).body_with_length(16 << 10);
         assert_eq!(Value::parse_from_body(&[&other[..100], &body[100..16 << 10]].concat()), None);
     }

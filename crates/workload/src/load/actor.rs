@@ -1,4 +1,5 @@
-//! An actor of the workload: paces its actions, opens sessions, and records each request and its outcome.
+//! A simulated client of the workload. It spaces out its actions, opens sessions, and records each request and its
+//! outcome.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -25,7 +25,7 @@ impl Batch {
         Batch(values.map(|value| (value, ItemOptions::default())).collect())
     }
 
-    /// Returns a batch of maximum-size items. At most [`LARGEST`] fit in one send.
+    /// Returns a batch of maximum-size items. At most [`LARGEST`] such items fit in one send request.
     pub fn largest(values: impl Iterator<Item = Value>) -> Batch {
         let options = ItemOptions { large_bytes: Some(MAX_ITEM_BYTES as u32), ..ItemOptions::default() };
         Batch(values.map(|value| (value, options)).collect())
@@ -36,7 +36,7 @@ impl Batch {
         SendItemsRequest { parent: queue_name(room, queue), items, request_id, ..Default::default() }
     }
 
-    /// Returns the history record for sending this batch.
+    /// Returns the `Call` that represents a send of this batch in the workload's recorded history.
     pub fn call(&self, queue: u16) -> Call {
         let (values, mut options): (_, Vec<ItemOptions>) = self.0.iter().copied().unzip();
         if options.iter().all(|options| *options == ItemOptions::default()) {
@@ -61,8 +61,8 @@ fn new_item(value: Value, options: &ItemOptions) -> NewItem {
     }
 }
 
-/// Chooses which of an actor's items are large. Uses its own random generator, so that it does not affect the actor's
-/// other choices.
+/// Chooses which of the items that a workload task (actor) sends are large. Has its own random generator, so that these
+/// choices do not affect the task's other random choices.
 #[derive(Debug, Clone)]
 pub struct Sizes {
     dice: Dice,
@@ -102,7 +102,7 @@ mod tests {
         Batch::plain((1..=items).map(|serial| Value { writer: 1, serial }))
     }
 
-    /// Returns 20,000 batches of up to six items, about as many as a long run sends.
+    /// Returns 20,000 batches, about as many as a long run sends. Each batch has up to six items.
     fn chosen(large_sends: usize) -> Vec<Batch> {
         let mut sizes = Sizes::new(7, large_sends);
         let mut batches: Vec<Batch> = (0..20_000).map(|send| batch(1 + send % 6)).collect();

@@ -1,12 +1,12 @@
-//! Actors that use commits, all in one separate room.
+//! Test clients (actors) that use commits. They all work in one room, which the rest of the workload does not use.
 //!
-//! - [`transfers`] move amounts between a few entries, and list these entries.
-//! - [`workers`] process the items of a queue, sometimes after they have lost the lease.
-//! - [`watchers`] follow the room's events, and often resume from their cursors.
+//! - [`transfers`] move amounts between a few key-value entries, and read those entries by listing them.
+//! - [`workers`] process the items of a queue, and sometimes commit after their lease on the item has ended.
+//! - [`watchers`] follow the room's events, and often reopen their stream after the last revision that they received.
 //!
 //! The room keeps all its messages and changes. A watcher therefore never misses events, and the checker has the data
-//! for every comparison. Commits need the same feature level as key-value state, so every actor first waits until the
-//! cluster accepts state requests.
+//! for every comparison. Every actor first waits until the cluster accepts requests for key-value state. Commits become
+//! available at the same time, because they need the same feature level.
 
 mod requests;
 mod transfers;
@@ -30,10 +30,11 @@ const QUEUE_NAME: &str = "rooms/commits/queues/steps";
 /// Factor by which the actors that use commits act less often than other actors. The factor keeps their share of the
 /// load below a tenth.
 const SLOWDOWN: u32 = 3;
-/// Number of changes of entries that the room keeps. This is the highest value that the API allows.
+/// Length of the room's history of key-value changes. This is the highest value that the API allows.
 const KEPT_CHANGES: u64 = 100_000;
-/// Number of commits after which the actors stop. A commit changes at most two entries, so the changes stay below
-/// `KEPT_CHANGES` and the room drops none. A 20-minute run makes about half as many commits.
+/// Number of commits after which the actors stop. A commit changes at most two entries, so the number of changes stays
+/// below `KEPT_CHANGES`, and the room keeps all of them in its history. A 20-minute run reaches about half of this
+/// limit.
 const MAX_COMMITS: usize = 40_000;
 
 /// Creates the room and its queue, which never dead-letters an item.
@@ -47,8 +48,8 @@ pub async fn create_room_and_queue(client: &Client) -> Result<()> {
 pub fn start_actors(workload: &mut Workload) {
     let mut tasks = std::mem::take(&mut workload.actors);
     let actor = || {
-        // The room index 0 is a placeholder. It matters only for recording operations of the general workload, and
-        // these actors record none.
+        // The room index 0 is a placeholder. An actor uses the index only to record operations in the general
+        // workload's history, and these actors record none there.
         let actor = workload.actor(0, &workload.stop.subscribe());
         Actor { name: ROOM_NAME.to_owned(), pace: pace(actor.pace.period() * SLOWDOWN), ..actor }
     };
@@ -63,7 +64,8 @@ pub fn start_actors(workload: &mut Workload) {
     workload.actors = tasks;
 }
 
-/// Reads all entries, the queue's counters and all events into the history. Used at the end of a run.
+/// Reads the final key-value entries, queue counters and events, and records them in the history for the checker. Used
+/// at the end of a run.
 ///
 /// A commit that timed out earlier may still be applied between these reads. That does no harm, because the checker
 /// compares each read with the commits up to the read's own revision.
@@ -90,7 +92,8 @@ async fn read_final_queue_and_events(actor: &Actor) -> Result<FinalCommitRoomSta
     })
 }
 
-/// Raises the limit on the room's history of state changes, and then sends the workers' first items.
+/// Raises the number of state changes that the room keeps in its history. Then sends the first queue items for the
+/// worker actors to process.
 async fn prepare_room(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     while actor.turn().await {

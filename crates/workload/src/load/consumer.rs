@@ -59,7 +59,7 @@ pub async fn consume(mut actor: Actor) {
     }
 }
 
-/// Consumes from the queue whose items have options.
+/// Receives items from the queue whose items have delivery options (priority, delay, expiry time or group).
 pub async fn consume_items_with_options(mut actor: Actor) {
     let mut actions = DeliveryActions::default();
     while let Some(attached) = actor.attach().await {

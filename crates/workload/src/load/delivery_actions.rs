@@ -1,5 +1,6 @@
-//! Chooses what a consumer does with each delivery from the queue with item options: ack it in time or late, nack it,
-//! reject it, extend its lease, or ignore it.
+//! Chooses what a consumer does with each delivery from `OPTIONS_QUEUE`, the queue whose items have options such as
+//! priorities and delays. The consumer may ack the delivery in time or late, nack it, reject it, extend its lease, or
+//! ignore it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -14,7 +15,8 @@ use super::queues::OPTIONS_QUEUE;
 use super::reply::CallResult;
 use crate::history::{Call, Delivery};
 
-/// Percentages of deliveries that the consumer ignores, acks late, nacks, rejects or extends. It acks the rest at once.
+/// This constant and the next four are the percentages of deliveries that the consumer ignores, acks late, nacks,
+/// rejects and extends. The consumer acks all other deliveries at once.
 const FORGOTTEN: usize = 5;
 const LATE: usize = 5;
 const NACKED: usize = 10;

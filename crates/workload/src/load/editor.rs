@@ -1,8 +1,8 @@
 //! Editors that insert text tokens such as `[w3-17]` into documents, building on each other's edits.
 //!
 //! If the outcome of pushing an update is unknown, the editor discards its copy of the document. An editor's copy
-//! therefore holds only committed updates. If the server rejects an update that builds on this copy, the server has
-//! lost data.
+//! therefore holds only committed updates. So if the server rejects a later update for lack of its dependencies, the
+//! server has lost committed data.
 //!
 //! After discarding its copy, the editor takes a new Yjs client id. Keeping the old id could give two different updates
 //! the same client id and clock.
@@ -64,7 +64,8 @@ impl DocumentEditor {
         *self = DocumentEditor::new(actor, self.document);
     }
 
-    /// Inserts one text token into the local document and pushes the update. Returns true if the push was acknowledged.
+    /// Inserts a unique piece of text, such as `[w3-17]`, into the local document and pushes the update. Returns true
+    /// if the push was acknowledged.
     async fn insert_and_push_token(&mut self, actor: &mut Actor, attached: &Attached) -> bool {
         self.serial += 1;
         let value = Value { writer: self.writer, serial: self.serial };
@@ -77,8 +78,8 @@ impl DocumentEditor {
         matches!(actor.ask(Some(attached.number), call, send, pushed).await, CallResult::Done(_))
     }
 
-    /// Returns an update that inserts the text of `value`, such as `[w3-17]`. To avoid splitting an earlier insertion,
-    /// the position is the start of the document, its end, or just after a `]`.
+    /// Returns an update that inserts the text of `value`, such as `[w3-17]`. The text goes at the start of the
+    /// document, at its end, or just after a `]`, so that it never splits an earlier value.
     fn edit(&mut self, actor: &mut Actor, value: Value) -> Option<Bytes> {
         let text = self.replica.text(ROOT);
         let at = match actor.dice.roll(4) {

@@ -1,10 +1,10 @@
 //! The final phase of a run, which reads all data back while all hosts are up and no client writes.
 //!
-//! The phase first drains the queues and lists their dead letters. The history also records the receives and acks that
-//! drain the queues. Next, the phase reads each room's message log and documents, and lets each log subscriber catch
-//! up. Each document is read by the clients that kept it open during the run, and by new clients.
+//! The phase first drains the queues and lists their dead letters. The receives and acks of this draining are recorded
+//! in the run's history too. Next, the phase reads each room's message log and documents, and lets each log subscriber
+//! catch up. Each document is read by the clients that kept it open during the run, and by new clients.
 //!
-//! The last data read from each room are its key-value entries and their retained changes. The room that the commit
+//! In each room, the phase ends by reading the key-value entries and their change history. The room that the commit
 //! workload uses is read after all other rooms.
 //!
 //! A write that timed out earlier may still be applied during this phase, and an entry may expire. If either changes a
@@ -35,7 +35,7 @@ use crate::patience::eventually;
 
 /// Time limit for draining a queue after all faults are healed, including the wait for outstanding leases to expire.
 const DRAIN_WITHIN: Duration = Duration::from_secs(60);
-/// Lease duration while draining. The items are acked immediately.
+/// Lease duration for the receives that empty a queue at the end of a run. The received items are acked immediately.
 const LEASE: Duration = Duration::from_secs(30);
 const WAIT: Duration = Duration::from_secs(1);
 const DRAIN_ITEMS: u32 = 100;
@@ -43,7 +43,7 @@ const DRAIN_ITEMS: u32 = 100;
 /// applied during the read.
 const READINGS: usize = 10;
 
-/// Reads all rooms back. An error means that the cluster is not responding.
+/// Reads the final data of all rooms, for the checker. An error means that the cluster is not responding.
 pub async fn read(
     client: &Client,
     recorder: &Arc<Recorder>,
@@ -99,8 +99,8 @@ pub async fn drain(
     Ok(left)
 }
 
-/// Returns an actor that records the final calls of a run in the history. The actor does nothing periodically, because
-/// the workload has stopped.
+/// Returns an actor (a simulated client) through which the final calls of a run are made and recorded in the history.
+/// The actor makes no periodic calls of its own, because the workload has stopped.
 fn actor_for_final_phase(client: &Client, recorder: &Arc<Recorder>, room: usize, name: &str) -> Actor {
     let number = recorder.allocate_actor_number();
     Actor {

@@ -1,5 +1,5 @@
-//! A workload that forces a given number of lease expiries. Consumers receive all ready items and ack them late or
-//! never. At the end the queues are drained.
+//! A workload that forces a given number of lease expiries. Consumers receive all ready items, and ack them only after
+//! the lease has expired or not at all. At the end the queues are drained.
 //!
 //! Nothing is nacked or dead-lettered here, so each redelivery means that one lease has expired.
 
@@ -35,21 +35,21 @@ const IDLE: usize = 3;
 /// after the lease has expired.
 const LATE_ITEMS: u32 = 8;
 const LATE_BY: Duration = Duration::from_secs(2);
-/// Items per send while filling the queue. After filling the queue, the sender adds one item per `NOW_AND_THEN`
-/// interval, so that the run keeps writing.
+/// Items per send while filling the queue. Once the queue is filled, the sender adds one item per `NOW_AND_THEN`
+/// interval, so that writes continue for the whole run.
 const FILL: u32 = 100;
 const NOW_AND_THEN: Duration = Duration::from_secs(1);
-/// Interval between an actor's requests. The interval can be short without causing busy polling, because the server
-/// delays its reply to a receive while no item is ready.
+/// Interval between an actor's requests. A short interval causes no busy polling, because a receive call waits on the
+/// server while no item is ready.
 const PACE: Duration = Duration::from_millis(20);
 /// Number of times that each item's lease should expire. The workload divides the wanted total of expiries by this
-/// number to decide how many items to queue. With more items, the run would reach the total before many leader changes
-/// had occurred. With fewer items, the run would take too long.
+/// number to get the number of items to queue. With more items, the run would end too soon to include many leader
+/// changes. With fewer items, the run would take too long.
 const SHARE_OF_WANTED: u64 = 80;
 const FEWEST_ITEMS: u64 = 20;
 const MOST_ITEMS: u64 = 900;
 
-/// A running workload that forces leases to expire.
+/// A running workload in which consumers let their leases on queue items expire.
 pub struct Expiries {
     workload: Workload,
     ended: Arc<ExpiryCounter>,
@@ -64,8 +64,9 @@ pub struct Forced {
     pub counted: u64,
 }
 
-/// Counts expired leases. It remembers each item's highest delivery attempt number, and counts every increase of that
-/// number as an expiry.
+/// Counts expired leases. In this workload an item is redelivered only after its lease has expired. The counter
+/// therefore remembers each item's highest delivery attempt number, and counts every increase of that number as an
+/// expiry.
 pub struct ExpiryCounter {
     attempts: Mutex<BTreeMap<(usize, u64), u32>>,
     leases: AtomicU64,
@@ -93,7 +94,7 @@ impl ExpiryCounter {
         self.leases() >= self.wanted
     }
 
-    /// Waits until the wanted number of leases has expired. Supports only one waiter.
+    /// Waits until as many leases have expired as the run requires. Only one task may wait at a time.
     pub async fn enough(&self) {
         while !self.reached_wanted_expiries() {
             self.enough.notified().await;
@@ -102,7 +103,7 @@ impl ExpiryCounter {
 }
 
 impl Expiries {
-    /// Fills a queue in each room and starts the consumers that let leases expire.
+    /// Fills a queue in each room, and starts consumers that deliberately let their leases expire.
     pub async fn start(clients: Vec<Client>, load: Load, wanted: u64) -> Result<Expiries> {
         let rules = vec![QueueRules { name: name(DEFAULT_QUEUE), max_attempts: 0 }];
         let mut workload = Workload::prepare(clients, load, rules).await?;
@@ -137,7 +138,7 @@ impl Expiries {
         self.ended.clone()
     }
 
-    /// Stops the actors and drains the queues. All hosts must be up.
+    /// Stops the workload's clients and drains the queues. All hosts must be up.
     pub async fn finish(mut self) -> Result<Forced> {
         self.workload.stop_actors().await?;
         let client = self.workload.clients.first().context("a load needs a client")?.clone();

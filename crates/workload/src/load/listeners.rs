@@ -19,7 +19,7 @@ use super::reply::indicates_lost_revision;
 use crate::history::{DocumentCopy, LoggedMessage, Transcript, Value};
 use crate::news::{Assembly, News, ROOT, news};
 
-/// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
+/// Time for which a broken stream tries to reconnect automatically. After this time, the actor opens a new stream.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
 /// Chance in 1,000 that a client disconnects and reconnects after receiving a response on its stream.
 const LEAVING: usize = 5;
@@ -82,7 +82,8 @@ impl Transcript {
         Transcript { follower: actor.number, room: actor.room, heard, complete_to: 0, resumes: 0, breaks }
     }
 
-    /// Returns the revision to resume after, and counts the resumption.
+    /// Returns the revision after which the next stream starts. If that revision is not 0, also increments the count of
+    /// resumed streams.
     fn count_resume_and_get_last_revision(&mut self) -> u64 {
         self.resumes += u32::from(self.complete_to > 0);
         self.complete_to
@@ -102,7 +103,7 @@ impl Transcript {
         }
     }
 
-    /// Records one element of the stream. Returns false if the stream has ended.
+    /// Records one update or error from the subscription. Returns false if the subscription has ended.
     fn take(&mut self, told: Option<Result<Update, ClientError>>) -> bool {
         let update = match told {
             None => return false,
@@ -129,8 +130,8 @@ impl Transcript {
         true
     }
 
-    /// Adds the error to `breaks` if its code shows that the server has lost a revision that it had already sent to
-    /// this subscriber.
+    /// Records the error as a violation in `breaks`, if the error shows that the server has lost a revision that it had
+    /// already sent to this subscriber.
     fn record_error_if_server_lost_a_revision(&mut self, error: &ClientError) {
         if indicates_lost_revision(error) {
             self.breaks.push(format!("after {}: {error}", self.complete_to));
@@ -154,7 +155,8 @@ impl Transcript {
     }
 }
 
-/// A reader's replica of a document, kept open throughout a run or opened at its end.
+/// A reader's Yjs replica of a document. Some readers follow the document throughout a run, and others open it only at
+/// the end.
 pub struct Copy {
     pub room: usize,
     pub document: u16,
@@ -193,8 +195,8 @@ impl Copy {
         client.open_document(OpenDocumentRequest { name, state_vector, ..Default::default() }).await
     }
 
-    /// Applies one element of the document's stream to this copy. Returns `Some(true)` if the server reports that the
-    /// copy has caught up, `None` if the stream has ended, and `Some(false)` in all other cases.
+    /// Applies one response of the document's stream to this copy of the document. Returns `Some(true)` if the server
+    /// reports that the copy has caught up, `None` if the stream has ended, and `Some(false)` in all other cases.
     fn take(&mut self, told: Option<Result<Update, ClientError>>, assembly: &mut Assembly) -> Option<bool> {
         let update = told?.ok()?;
         match news(update, assembly) {
@@ -215,8 +217,8 @@ impl Copy {
         }
     }
 
-    /// Applies updates until the stream has caught up with the document. Used at the end of a run, when editing has
-    /// stopped.
+    /// Opens the document and applies its updates to this copy, until the copy is up to date. Used at the end of a run,
+    /// when editing has stopped.
     pub async fn complete(&mut self, client: &Client, room: &str) -> Result<DocumentCopy> {
         let mut stream = self.open(client, room).await?;
         let mut assembly = Assembly::default();

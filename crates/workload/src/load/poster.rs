@@ -10,7 +10,7 @@ use crate::history::{Answer, Call, Value};
 
 /// Maximum number of posts in flight.
 const BURST: usize = 3;
-/// Chance in percent, on each timer tick, that the actor closes its session and opens a new one.
+/// Chance in percent, on each timer tick, that this test client closes its session and opens a new one.
 const LEAVING: usize = 2;
 /// Percentage of acknowledged calls that are repeated to test idempotency.
 const AGAIN: usize = 10;
@@ -71,7 +71,8 @@ pub async fn post_by_unary_calls(mut actor: Actor) {
         let again = actor.dice.roll(100) < AGAIN;
         let told = actor.ask(None, Call::Post { value, again: false }, || call(&actor, value), posted).await;
         if again && matches!(told, CallResult::Done(_)) {
-            // `ask` records the outcome in the history, where the checker compares it with the original reply.
+            // The result is not needed here: `ask` records it in the history, and the checker compares it with the
+            // reply to the first post.
             let _ = actor.ask(None, Call::Post { value, again: true }, || call(&actor, value), posted).await;
         }
     }
@@ -101,8 +102,8 @@ pub async fn flood(actor: Actor, posts: u32) {
         let value = Value { writer, serial };
         let request = request(&actor.name, value, format!("flood-{value}"));
         let call = Call::Post { value, again: false };
-        // The result can be ignored: `ask` records it in the history, and most posts of a flood are expected to be
-        // rejected.
+        // The result can be ignored, because `ask` records it in the history. Errors are normal here: this burst of
+        // posts is so large that most are expected to be rejected.
         let _ = actor.ask(None, call, || actor.client.post_message(request), posted).await;
     };
     futures::future::join_all((1..=posts).map(post)).await;

@@ -1,5 +1,5 @@
-//! The two queues of each room: a default queue, created by the first send, and a configured queue whose items use all
-//! options.
+//! Defines the two queues of each room. One has the default settings, and is created by the first send. The other is
+//! configured explicitly, and its items use all item options.
 
 use anyhow::{Context, Result};
 use conclave_client::Client;
@@ -13,16 +13,17 @@ use super::queue_name;
 use crate::history::{DeadLetter, DeadLetterReason, Failure, QueueRules, Value};
 use crate::patience::eventually;
 
-/// Index of the queue with default settings, whose items have no options.
+/// Index of the queue that has default settings. Its items are sent without options such as a priority or a delay.
 pub const DEFAULT_QUEUE: u16 = 0;
-/// Index of the queue whose items have options and are dead-lettered after few attempts.
+/// Index of the queue whose items are sent with options, such as a priority or a delay. This queue dead-letters an item
+/// after only a few attempts.
 pub const OPTIONS_QUEUE: u16 = 1;
 pub const QUEUES: u16 = 2;
 
 /// The cluster's default for `max_attempts`.
 const DEFAULT_ATTEMPTS: u32 = 10;
-/// `max_attempts` of `OPTIONS_QUEUE`. The limit is low enough that some items are dead-lettered, but high enough that
-/// most items are acked.
+/// Value of the setting `max_attempts` for the queue `OPTIONS_QUEUE`. The limit is low enough that some items are
+/// dead-lettered, but high enough that most items are acked.
 const RICH_ATTEMPTS: u32 = 3;
 const RICH_BACKOFF: Duration = Duration::from_millis(300);
 /// Page size for listing dead letters.

@@ -27,18 +27,19 @@ const LABEL: &str = "label";
 /// First Yjs client id for the temporary documents that this module creates. It is high enough not to collide with the
 /// ids of editors and readers.
 const SCRATCH_CLIENTS: u64 = 1 << 41;
-/// Time for which an actor reads each event stream that it opens.
+/// Time for which an actor (a test client) reads each event stream that it opens.
 const LISTENS_FOR: Duration = Duration::from_millis(300);
 
-/// The room state that an actor last read, used as the precondition of its next update.
+/// The room's label and etag as an actor last read them. The actor makes its next update of the room conditional on the
+/// etag.
 #[derive(Clone)]
 struct Seen {
     label: u32,
     etag: String,
 }
 
-/// Runs one actor's less frequent operations. `base` names a room that is never deleted, which the operations on
-/// documents, participants and event streams use.
+/// Runs the less frequent operations of one actor (test client). `base` names a room that is never deleted. The
+/// operations on documents, participants and event streams use that room.
 pub async fn run(mut actor: Actor, base: String) {
     let (number, mut serial) = (actor.number, 0);
     let mut seen: Vec<Option<Seen>> = vec![None; usize::from(ROOMS)];

@@ -52,8 +52,9 @@ pub fn counted(read: &GetQueueResponse) -> (u64, Answer) {
     (read.revision, Answer::Counted { size: read.queue.as_ref().map_or(0, |queue| queue.size) })
 }
 
-/// Converts a document read to its history record. If the response's JSON cannot be parsed, the error message is
-/// recorded as the document's text. The checker then reports that text as invalid.
+/// Converts the response to a document read into a record for the run's history. If the response's JSON cannot be
+/// parsed, the error message is recorded in place of the document's text. The checker then reports that text as
+/// invalid.
 fn holds(read: &DescribeDocumentResponse) -> (u64, Answer) {
     let values = match root_text_from_json(&read.json) {
         Ok(text) => Values::parse_from_text(&text),

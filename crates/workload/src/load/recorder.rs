@@ -1,7 +1,8 @@
 //! Records the history during a run.
 //!
-//! Actors record an operation before they send it, and its outcome when the reply arrives. An operation without a reply
-//! stays unknown. The lock is held only briefly and never across an await.
+//! The simulated clients (actors) record an operation before they send it, and its outcome when the reply arrives. If
+//! no reply arrives, the outcome stays unknown. The mutex around the history is held only briefly, and never across an
+//! await.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -91,7 +92,8 @@ impl Recorder {
         operation.outcome = outcome;
     }
 
-    /// Registers a streaming consumer before it opens its first stream.
+    /// Adds a record for a streaming queue consumer to the history. The consumer calls this method before it opens its
+    /// first stream.
     pub fn consume(&self, consumer: u32, room: usize, queue: u16, lease: Duration) -> Consuming {
         let lease_ms = u64::try_from(lease.as_millis()).unwrap_or(u64::MAX);
         let mut history = self.lock();
@@ -140,7 +142,8 @@ impl Recorder {
         Open(history.rare_operations.len() - 1)
     }
 
-    /// Records the outcome of one of the less frequent operations.
+    /// Records the outcome of an operation that the workload runs only occasionally, such as creating or deleting a
+    /// room.
     pub fn record_rare_outcome(&self, open: Open, told: RareOutcome) {
         let mut history = self.lock();
         let now = self.now();
@@ -208,7 +211,8 @@ impl Faults {
         Begun(history.faults.len() - 1)
     }
 
-    /// Records that a fault is healed: all hosts are running and connected, though they may not have caught up.
+    /// Records that a fault is healed: all hosts are running and connected, though their replicas may still lag behind
+    /// the leaders.
     pub fn end(&self, begun: Begun) {
         let mut history = self.recorder.lock();
         let now = self.recorder.now();

@@ -22,8 +22,8 @@ impl<T> CallResult<T> {
     }
 }
 
-/// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. If an operation that
-/// took effect were recorded as rejected, the checker would wrongly report its data as a violation.
+/// Classifies an error as a rejection or as an unknown outcome, choosing unknown when in doubt. A wrong "rejected"
+/// would be harmful: the checker would find the operation's data and report a false violation.
 pub fn classify_client_error(error: &ClientError) -> Outcome {
     if let Some(entry_revision) = revision_from_error(error, ErrorReason::ConditionFailed) {
         return Outcome::ConditionFailed { entry_revision };
@@ -56,7 +56,8 @@ pub fn revision_from_error(error: &ClientError, reason: ErrorReason) -> Option<u
     error.metadata.get("revision").filter(|_| error.reason == Some(reason))?.parse().ok()
 }
 
-/// True if the error of a resumed stream means that the server has lost a revision that it sent earlier.
+/// True if this error, from resuming a stream, means that the server no longer has a revision that it sent to the
+/// client earlier.
 pub fn indicates_lost_revision(error: &ClientError) -> bool {
     [Code::OutOfRange, Code::NotFound, Code::DataLoss].contains(&error.code)
 }

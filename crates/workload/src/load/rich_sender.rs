@@ -23,8 +23,8 @@ const DELAYED: usize = 15;
 const PRIORITISED: usize = 30;
 const NAMED: usize = 60;
 const GROUPS: usize = 3;
-/// Maximum delivery delay of an item. The delay is well above the timing error that the checker tolerates, so the
-/// checker can detect an early delivery. The delay is also much shorter than a run.
+/// Maximum delivery delay that the sender gives an item. The delay is well above the timing error that the checker
+/// tolerates, so the checker can detect an early delivery. The delay is also much shorter than a workload run.
 const DELAY: Duration = Duration::from_secs(5);
 
 pub async fn send(mut actor: Actor) {
@@ -56,8 +56,8 @@ pub async fn send(mut actor: Actor) {
             // not treat a resent item as a retry of the earlier request.
             let request_id = format!("rich-{}-{}", items.writer, items.sends);
             let request = batch.request(&actor.name, OPTIONS_QUEUE, request_id);
-            // `ask` records the outcome in the history. The next batch may resend these items whether or not this send
-            // succeeded.
+            // Ignore the result, which `ask` has already recorded in the history. The next batch may resend these items
+            // whether or not this send succeeded.
             let _ = actor.ask(None, batch.call(OPTIONS_QUEUE), || actor.client.send_items(request), sent).await;
         }
     }
@@ -79,7 +79,7 @@ impl Items {
             let again = self.last.0.iter().map(|(value, options)| (*value, ItemOptions { again: true, ..*options }));
             batch.0.extend(again);
         }
-        // Add at least one new item, unless the batch already holds resent items.
+        // A batch must not be empty. If it holds no resent items, add at least one new item.
         let fewest = usize::from(batch.0.is_empty());
         for _ in 0..fewest + actor.dice.roll(BATCH) {
             self.serial += 1;

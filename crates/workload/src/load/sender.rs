@@ -73,7 +73,7 @@ struct Values {
 }
 
 impl Values {
-    /// Returns the next batch to send.
+    /// Returns the next batch of queue items to send.
     fn next(&mut self, actor: &mut Actor) -> Batch {
         let first = self.serial + 1;
         self.serial += 1 + actor.dice.roll(BATCH) as u32;

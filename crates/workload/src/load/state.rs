@@ -29,15 +29,16 @@ const WRITTEN_KEYS: [&str; 3] = ["slots/a", "slots/b", COUNTER];
 /// Factor by which the writers of `WRITTEN_KEYS` act less often than other actors. It keeps the load on key-value state
 /// light.
 const SLOWDOWN: u32 = 2;
-/// The lock's time to live, in ticks of its holder's pacing timer. The other entries with a time to live get a random
-/// one that is at most as long.
+/// Time to live of the entry that serves as a lock, in ticks of the timer that paces the lock's holder. Other expiring
+/// entries get a random time to live, which is at most as long.
 const TTL_TURNS: u32 = 4;
-/// Maximum time between the lock's expected expiry and the renewal and read that race with the expiry. They may come
-/// before or after it.
+/// The workload renews and reads the lock close to its expected expiry, to provoke races. This is the maximum distance
+/// from the expiry, before or after it.
 const RACE_WINDOW: Duration = Duration::from_millis(10);
-/// Number of entry changes that every second room keeps. A room has about one change per tick of an actor's timer, so a
-/// watcher that is away for about this many ticks gets a gap. The other rooms keep the default number, so the checker
-/// usually knows all their changes.
+/// Length of the history of state changes in half of the rooms. A room gets about one change per tick of the timer that
+/// paces the clients. So a watcher that is disconnected for about this many ticks misses changes that are no longer
+/// stored (a gap). The other rooms keep the default history length, so that the checker can usually read all their
+/// changes.
 const FEW_CHANGES: u64 = 8;
 /// Percentage of puts and adds that set a time to live.
 const TTL_PERCENT: usize = 25;
@@ -65,9 +66,9 @@ pub async fn access_state_through_sessions(actor: Actor) {
     }
 }
 
-/// Takes a lock, which is an entry with a time to live. Then repeatedly renews and reads the lock at about the time
-/// when it expires. In every second room, first lowers the number of changes that the room keeps, so that watchers get
-/// gaps.
+/// Takes a lock, which is a state entry with a time to live. Then repeatedly renews and reads the lock at about the
+/// time when it expires. In every second room, the actor first shortens the room's history of changes, so that watchers
+/// miss changes and get a `Gap`.
 pub async fn renew_lock_at_expiry(mut actor: Actor) {
     wait_until_state_is_served(&mut actor).await;
     if !actor.room.is_multiple_of(2) {
@@ -76,8 +77,8 @@ pub async fn renew_lock_at_expiry(mut actor: Actor) {
     let ttl_ms = (actor.pace.period() * TTL_TURNS).as_millis() as u64;
     let earliest = Duration::from_millis(ttl_ms).saturating_sub(RACE_WINDOW);
     let mut number = i64::from(actor.number) * NUMBERS_PER_ACTOR;
-    // Revision of the lock entry while this actor holds the lock, and the time at which the actor sent the write of
-    // that entry.
+    // Set while this actor holds the lock: the revision of the lock's entry, and the time at which the actor sent the
+    // request that wrote the entry.
     let mut held: Option<(u64, Instant)> = None;
     while actor.turn().await {
         number += 1;
@@ -106,8 +107,8 @@ pub async fn renew_lock_at_expiry(mut actor: Actor) {
     }
 }
 
-/// Lists all key-value entries, and records that listing in the test's history. Then reads the entry changes that the
-/// room still keeps. Used at the end of a run, after all other key-value operations.
+/// Lists all key-value entries, and records that listing in the test's history. Then reads and returns the room's
+/// stored changes to entries. Used at the end of a run, after all other key-value operations.
 pub async fn read_back(actor: &Actor) -> Result<KeptChanges> {
     eventually("the entries", || async {
         let listed = requests::list(actor, Route::Call, "").await;
@@ -134,8 +135,9 @@ async fn kept_changes(actor: &Actor) -> Result<KeptChanges> {
     }
 }
 
-/// Waits until the cluster has answered a unary request for key-value state, or until the run is over. Actors must not
-/// send state requests in a session before then, because a host of an old version would end the session.
+/// Waits until the cluster has answered a unary request for key-value state, or until the run is over. Before then, a
+/// workload client must not send state requests in a session: an old host that does not support state would end the
+/// session.
 pub async fn wait_until_state_is_served(actor: &mut Actor) {
     while actor.turn().await {
         let request = DescribeStateRequest { parent: actor.name.clone(), ..Default::default() };
@@ -160,7 +162,8 @@ struct Writer {
     actor: Actor,
     /// Counter from which the writer takes a new value for each put or add.
     number: i64,
-    /// The revision at which this writer last saw each entry, for its conditions.
+    /// The revision at which this writer last saw each entry. The writer uses these revisions in its conditional
+    /// writes.
     seen: BTreeMap<String, u64>,
     max_ttl_ms: usize,
 }

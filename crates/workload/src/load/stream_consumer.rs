@@ -1,8 +1,7 @@
-//! Consumes `OPTIONS_QUEUE` through a `ConsumeItems` stream, under one consumer name for the whole run.
+//! Consumes `OPTIONS_QUEUE` through a `ConsumeItems` stream. The consumer keeps the same name for the whole run.
 //!
-//! The consumer sometimes drops its stream and opens a new one. If the gateway reports the disconnect to the queue, the
-//! consumer's unacked deliveries count as failed. If the gateway does not report it, the new stream repeats those
-//! deliveries.
+//! The consumer sometimes drops its stream and opens a new one. If the gateway notifies the queue of the disconnect,
+//! the consumer's unacked deliveries count as failed. Otherwise, the new stream repeats those deliveries.
 
 use conclave_client::{ClientError, EventStream, Update, UpdateKind};
 use conclave_proto::v1::ConsumeItemsRequest;
@@ -17,7 +16,7 @@ use super::queues::OPTIONS_QUEUE;
 use super::recorder::Consuming;
 use crate::history::StreamDelivery;
 
-/// Maximum number of unsettled deliveries that the consumer holds.
+/// Maximum number of deliveries that the consumer holds without having acked or nacked them.
 const WINDOW: u32 = 6;
 /// Chance in percent, on each timer tick, that the consumer drops its stream and opens a new one.
 const LEAVING: usize = 4;
@@ -42,8 +41,9 @@ fn request(actor: &Actor) -> ConsumeItemsRequest {
     }
 }
 
-/// Waits for the next stream element or the next tick of the actor's timer. For an element, records its deliveries. For
-/// a tick, sends the acks, nacks and lease extensions that are due. Returns false when the stream should be closed.
+/// Waits for the stream's next response or the next tick of this workload client's timer. For a response, records its
+/// deliveries. For a tick, sends the acks, nacks and lease extensions that are due. Returns false when the stream
+/// should be closed.
 async fn next(
     actor: &mut Actor,
     stream: &mut EventStream<ConsumeItemsRequest>,
@@ -56,8 +56,8 @@ async fn next(
             if !is_turn {
                 return false;
             }
-            // `settle` records the outcomes in the history. A failed ack or nack needs no retry, because the queue
-            // redelivers the item.
+            // `settle` acks or nacks deliveries, and records the outcomes in the history. A failed ack or nack needs no
+            // retry, because the queue redelivers the item.
             actions.settle(actor, None).await;
             actor.dice.roll(100) >= LEAVING
         }
@@ -65,7 +65,7 @@ async fn next(
     }
 }
 
-/// Records the deliveries in one element of the stream. Returns false if the stream has ended.
+/// Records the deliveries in one message from the stream. Returns false if the stream has ended.
 fn take(
     actor: &mut Actor,
     told: Option<Result<Update, ClientError>>,

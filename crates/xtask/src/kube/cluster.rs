@@ -30,7 +30,7 @@ const COMMAND_LIMIT: Duration = Duration::from_secs(10 * 60);
 pub struct Cluster {
     scripts: PathBuf,
     root: PathBuf,
-    /// A process that runs `down.sh` when its stdin closes.
+    /// A helper process that stops the cluster with `down.sh` when the helper's stdin closes.
     stopper: Option<Child>,
 }
 
@@ -59,12 +59,13 @@ impl Cluster {
         self.run_script("up.sh", &[])
     }
 
-    /// Stops a node as a loss of power would.
+    /// Stops a Kubernetes node abruptly, as a power cut would.
     pub fn stop_node(&self, node: &str) -> Result<()> {
         self.run_script("down.sh", &[node.as_ref()])
     }
 
-    /// Makes an image of `binary`, and loads it under each of the tags.
+    /// Builds a container image that holds `binary`, and loads the image into the Kubernetes cluster under each of the
+    /// tags.
     pub fn load_image(&self, binary: &Path, tags: &[&str]) -> Result<()> {
         let mut arguments = vec![self.root.as_os_str(), binary.as_os_str()];
         arguments.extend(tags.iter().map(OsStr::new));
@@ -114,7 +115,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // `wait` closes the stdin of the process first.
+        // `wait` first closes the stdin of the `stopper` process, which makes that process run `down.sh`.
         match self.stopper.as_mut().map(Child::wait) {
             None => println!("the cluster stays up; {} stops it", self.scripts.join("down.sh").display()),
             Some(Ok(status)) if status.success() => println!("the cluster is down"),

@@ -1,4 +1,4 @@
-//! Checks that every shard has all its replicas, and that the rooms still hold everything that earlier checks wrote.
+//! Checks that every shard has all its replicas, and that the rooms still hold all test data that was written earlier.
 
 use std::time::{Duration, Instant};
 
@@ -71,7 +71,8 @@ pub fn create_rooms(cluster: &Cluster) -> Result<()> {
 pub fn check_messages_and_post_another(cluster: &Cluster) -> Result<()> {
     let recorded = cluster.output("kubectl get namespace rooms --output jsonpath={.metadata.annotations.writes}")?;
     let writes: u64 = recorded.parse().context("the step `install` has not run in this cluster")?;
-    // Only failed calls are repeated. A message that is missing from an answer fails the check at once.
+    // `eventually` retries only if the command fails. If the command succeeds but its output lacks a message, the check
+    // fails at once.
     let messages = eventually(|| for_each_room(cluster, "conclave room messaging follow $room --until-live"))?;
     for room in 1..=ROOMS {
         for write in 0..writes {
@@ -85,8 +86,8 @@ pub fn check_messages_and_post_another(cluster: &Cluster) -> Result<()> {
     store_write_count_annotation(cluster, writes + 1)
 }
 
-/// Stores the number of messages written to each room as an annotation of the Kubernetes namespace. A later run with
-/// `--steps` reads the number from there.
+/// Saves `writes`, the number of messages that were written to each room, in an annotation of the Kubernetes namespace.
+/// A later run with `--steps` reads the number from there.
 fn store_write_count_annotation(cluster: &Cluster, writes: u64) -> Result<()> {
     cluster.output(&format!("kubectl annotate --overwrite namespace rooms writes={writes}")).map(drop)
 }

@@ -1,4 +1,5 @@
-//! Extracts the marked blocks of commands from `docs/kubernetes.md`.
+//! Extracts from `docs/kubernetes.md` the blocks of shell commands that a `<!-- kube: ... -->` comment marks for
+//! testing.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,10 +7,11 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 const PATH: &str = "docs/kubernetes.md";
-/// Start of the comment that names the `sh` block on the next line.
+/// Start of an HTML comment in `docs/kubernetes.md` that gives a name to the `sh` code block on the next line.
 const MARKER: &str = "<!-- kube: ";
 
-/// The marked command blocks of `docs/kubernetes.md`, by name.
+/// The `sh` blocks of `docs/kubernetes.md`, each under the name that the `<!-- kube: ` comment above the block gives
+/// it.
 #[derive(Debug)]
 pub struct Page {
     blocks: BTreeMap<String, String>,
@@ -34,7 +36,8 @@ impl Page {
         Ok(Page { blocks })
     }
 
-    /// Returns the unmodified commands of the page's code block that is marked with `name`.
+    /// Returns the commands of the code block that has the marker `name` in `docs/kubernetes.md`, exactly as written
+    /// there.
     pub fn block(&self, name: &str) -> Result<&str> {
         let block = self.blocks.get(name).map(String::as_str);
         block.with_context(|| format!("{PATH} has no block with the marker `{MARKER}{name} -->`"))

@@ -56,7 +56,8 @@ impl Step {
         })
     }
 
-    /// Runs the step, and checks the shards and the data afterwards.
+    /// Runs the step. If the step names a number of hosts, then checks that all shards are fully replicated and that no
+    /// earlier message is lost.
     pub fn run(&self, trial: &Trial) -> Result<()> {
         (self.action)(trial)?;
         let Some(hosts) = self.hosts else { return Ok(()) };
@@ -165,15 +166,17 @@ fn scale_down(trial: &Trial) -> Result<()> {
     trial.without_restarts(|| trial.run_documented_code_block("remove-hosts"))
 }
 
-/// Gives each host's pod the zone label of its node, as Kubernetes 1.35 does, and checks the replicas in each zone.
+/// Gives each host's pod the zone label of its Kubernetes node, which Kubernetes 1.35 does by itself. Then checks the
+/// number of replicas in each zone.
 fn spread_over_zones(trial: &Trial) -> Result<()> {
     let label = format!("{{.metadata.labels.{}}}", ZONE_LABEL.replace('.', "\\."));
     for line in trial.list(HOST_PODS, &format!("{{.metadata.name}} {{.spec.nodeName}} {label}"))? {
-        // Skip a pod that already has the zone label. Its line has the label as a third word.
+        // Skip a pod that already has the zone label. For such a pod, the output line has the zone as a third word and
+        // does not match this pattern.
         let [pod, node] = line.split_whitespace().collect::<Vec<_>>()[..] else { continue };
         let zone = trial.cluster.output(&format!("kubectl get node {node} --output 'jsonpath={label}'"))?;
-        // A container reads the label only when it starts, so restart the container with `kill 1`. Deleting the pod
-        // instead would lose the label.
+        // A container reads the zone label only when it starts, so restart the container with `kill 1`. Deleting the
+        // pod instead would lose the label.
         trial.cluster.run(&format!("{KUBECTL} label pod {pod} {ZONE_LABEL}={zone}"))?;
         trial.cluster.run(&format!("{KUBECTL} exec {pod} -- sh -c 'kill 1'"))?;
         eventually(|| {
@@ -217,7 +220,7 @@ fn scale_with_kubectl(trial: &Trial) -> Result<()> {
         ensure!(pods.len() == 3, "the fourth host has not stopped: {pods:?}");
         Ok(())
     })?;
-    // The shards of the stopped host must serve with their two other replicas.
+    // Check that the shards that had a replica on the stopped host still serve requests with their two other replicas.
     health::check_messages_and_post_another(trial.cluster)?;
     trial.cluster.run(&format!("{KUBECTL} scale statefulset conclave-host --replicas=4"))?;
     health::wait_until_fully_replicated(trial.cluster, 4)?;
@@ -234,8 +237,8 @@ fn expect_unsafe_scaling_is_refused(trial: &Trial) -> Result<()> {
     let too_few = format!("{UPGRADE} --set hosts.count=2 || {{ {KUBECTL} logs job/conclave-before-upgrade; false; }}");
     expect_refusal(&too_few, "too few hosts")?;
     trial.run_documented_code_block("refuse-kubectl-scale")?;
-    // Kubernetes takes a moment to enforce a new policy. Use a dry run, so that an attempt before then does not stop
-    // any host.
+    // Kubernetes takes a moment to enforce a new policy, so the first attempts to scale down may be accepted. Use a dry
+    // run, so that such an attempt stops no host.
     let scale = format!("{KUBECTL} scale statefulset conclave-host --replicas=2 --dry-run=server");
     eventually(|| expect_refusal(&scale, "must be drained"))
 }
@@ -246,7 +249,7 @@ fn lose_node(trial: &Trial) -> Result<()> {
     ensure!(nodes.iter().filter(|name| **name == node).count() == 1, "{node} must run one host, but not in {nodes:?}");
     trial.cluster.stop_node(&node)?;
     trial.cluster.run(&format!("kubectl wait node/{node} --for=condition=Ready=Unknown --timeout=5m"))?;
-    // The two remaining hosts must serve all rooms.
+    // One of the three hosts is down. The other two must still serve all rooms.
     health::check_messages_and_post_another(trial.cluster)?;
     trial.run_documented_code_block("lose-node")?;
     eventually(|| {

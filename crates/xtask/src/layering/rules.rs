@@ -40,7 +40,8 @@ pub const SIMULATED: [&str; 25] = [
     "conclave-simulation",
 ];
 
-/// The crate of the room state machine. The crate that encodes log entries depends on it.
+/// Name of the crate with the room state machine. The crate that encodes log entries depends on this crate, so a
+/// dependency on that one also links the state machine.
 pub const STATE_MACHINE: &str = "conclave-room";
 
 /// Crates that must link neither the state machine nor the encoding of log entries. A change to the state machine or
@@ -157,8 +158,8 @@ pub const UNSHIPPED: [&str; 7] = [
     "conclave-bench-compare",
 ];
 
-/// Third-party libraries, each with the only crates that may depend on it directly. Upgrading a library then changes
-/// only those crates.
+/// Third-party libraries, each paired with the workspace crates that may depend on it directly. Upgrading a library
+/// therefore affects only the listed crates.
 pub const OWNED: [(&str, &[&str]); 24] = [
     ("rocksdb", &["conclave-storage-rocksdb"]),
     ("openraft", &["conclave-raft"]),

@@ -57,7 +57,8 @@ fn jargon_summary_line(sources: &[Source]) -> String {
     format!("house words that remain: {}", if listed.is_empty() { "none".to_owned() } else { listed.join(", ") })
 }
 
-/// Returns the words in lower case, each between two spaces. Splits `snake_case` and `CamelCase`.
+/// Returns the words of `text` in lower case, with one space before and after each word. Splits `snake_case` and
+/// `CamelCase` names into words.
 fn words(text: &str) -> String {
     let (mut words, mut previous) = (String::from(" "), ' ');
     for letter in text.chars().chain([' ']) {

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// Number of steps that the summary names.
+/// Number of slowest steps that the summary of a test run lists.
 const LONGEST: usize = 8;
 
 #[derive(Debug)]

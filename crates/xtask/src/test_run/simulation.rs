@@ -1,7 +1,7 @@
 //! Builds and runs the simulation in the CPU time that the other tests leave unused.
 //!
-//! The suites spend much of their time waiting for leases and timeouts, while the simulation only computes. Its clock
-//! is simulated, so a lack of CPU time cannot change its results.
+//! The other test suites spend much of their time waiting for leases and timeouts, while the simulation only computes.
+//! The simulation's clock is virtual, so a lack of CPU time cannot change its results.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -11,8 +11,8 @@ use anyhow::{Context, Result, ensure};
 use super::steps::Steps;
 use crate::cargo::Cargo;
 
-/// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` include these seeds. A separate range for
-/// this test run would not find more bugs.
+/// Seeds to simulate, for one minute each. The long runs of `cargo xtask sim` use these seeds too. The overlap is
+/// harmless, because other seeds would not find more bugs.
 const SEEDS: &str = "0..50";
 /// Seeds that run twice to check that the simulation is deterministic.
 const SEEDS_TWICE: &str = "50..70";
@@ -21,12 +21,13 @@ const EXPIRIES: &str = "2000";
 /// Seeds of the simulation runs in which the cluster grows and replaces its founding hosts. Each seed runs twice, to
 /// check that the run is deterministic.
 const GROWTH_SEEDS: &str = "0..4";
-/// No time limit for a single step, because its duration depends on how much idle CPU time it gets. The limit of the
-/// whole test run still applies, and the simulation itself stops a seed that hangs.
+/// Disables the time limit of a single test step. The steps run only on idle CPU time, so their duration is
+/// unpredictable. The limit of the whole test run still applies, and the simulation itself stops a seed that hangs.
 const NO_LIMIT: Duration = Duration::MAX;
 
-/// Runs the simulation's own tests, then [`SEEDS`], the determinism check, the lease expiry run and the growth
-/// scenario. Lowers the calling thread's scheduling priority, and does not restore it.
+/// Runs the simulation's own tests, then the simulation for the seeds [`SEEDS`], the determinism check, the lease
+/// expiry scenario and the cluster growth scenario. Lowers the calling thread's scheduling priority, and does not
+/// restore it.
 pub fn run(cargo: &Cargo, filters: &[String], deadline: Instant) -> Result<Steps> {
     if let Err(error) = use_only_idle_cpu_time() {
         eprintln!("the simulation runs at normal priority and may slow down the other tests: {error:#}");

@@ -64,13 +64,13 @@ impl Steps {
         }
     }
 
-    /// Adds the results of steps that ran at the same time as these.
+    /// Adds the test counts and failures of `other`, a list of steps that ran in parallel with `self`.
     pub fn add_results_of(&mut self, other: Steps) {
         self.tally += other.tally;
         self.failures.extend(other.failures.iter().map(|title| format!("{}{title}", other.prefix)));
     }
 
-    /// Shortens a step's own time limit to what is left of the whole run.
+    /// Returns the time limit for one step: `own`, or the time left for the whole test run if that is shorter.
     pub fn limit(&self, own: Duration) -> Duration {
         own.min(self.deadline.saturating_duration_since(Instant::now()))
     }

@@ -10,23 +10,24 @@ use super::MAX_GATHERED_BYTES;
 /// Maximum size of a message to the editor, if the update can be split. An editor reconnects and restarts its sync if
 /// it gets no complete message for 30 seconds. Over a slow connection, one huge message would therefore never arrive.
 const PIECE_BYTES: usize = 256 << 10;
-/// Maximum total size of the copies of sent updates. The gateway keeps the copies until the editor's sync step 2
-/// arrives.
+/// Maximum total size of the copies that the gateway keeps of the updates that it sent to the editor. When the editor's
+/// sync step 2 arrives, the gateway uses the copies to see whether that message contains anything new.
 const MAX_KEPT_BYTES: usize = 2 << 20;
 
-/// Buffer for the updates to send to the editor. See the module documentation.
+/// Buffer for the updates to send to the editor. Reassembles updates that arrive in parts, merges small updates and
+/// splits large ones.
 #[derive(Debug)]
 pub struct OutgoingUpdates {
     /// The parts received so far of an incomplete update.
     parts: Vec<u8>,
     waiting: Vec<Bytes>,
-    /// Copies of the updates that were sent to the editor before the editor's sync step 2. `None` after that step 2 has
-    /// arrived, or if the copies exceed `MAX_KEPT_BYTES`.
+    /// Copies of the updates that the gateway sent to the editor while waiting for the editor's sync step 2. `None`
+    /// once that message has arrived, or if the copies exceed `MAX_KEPT_BYTES`.
     kept: Option<Kept>,
 }
 
-/// Copies of the updates that were sent to the editor. The gateway uses the copies to recognize a sync step 2 that
-/// contains only deletions that the room already has.
+/// Copies of the updates that the gateway sent to the editor. The editor's sync step 2 may merely repeat the deletions
+/// in these updates. The gateway uses the copies to recognize such a message, which has nothing new for the room.
 #[derive(Debug, Default)]
 pub struct Kept {
     updates: Vec<Bytes>,
@@ -73,14 +74,15 @@ impl OutgoingUpdates {
         updates
     }
 
-    /// Returns the copies of the updates that were sent to the editor, and stops making copies. Returns `None` if the
-    /// copies exceeded `MAX_KEPT_BYTES` or were already taken. Call this method when the editor's sync step 2 arrives.
+    /// Returns the copies that the gateway has kept of the updates sent to the editor, and stops keeping copies.
+    /// Returns `None` if the copies exceeded `MAX_KEPT_BYTES`, or if this method was called before. Call this method
+    /// when the editor's sync step 2 arrives.
     pub fn answered(&mut self) -> Option<Kept> {
         self.kept.take()
     }
 }
 
-/// Splits a large update into equivalent pieces in causal order.
+/// Splits a large update into smaller updates that together have the same effect. No piece depends on a later piece.
 fn pieces(update: Bytes) -> Vec<Bytes> {
     if update.len() <= PIECE_BYTES {
         return vec![update];

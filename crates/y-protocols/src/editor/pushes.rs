@@ -13,15 +13,16 @@ use conclave_types::{Clocks, UpdateClocks};
 
 use super::MAX_GATHERED_BYTES;
 
-/// Allowance for a frame's overhead: the document name (at most 512 bytes), the room name and numeric fields.
+/// Bytes allowed for the parts of a frame other than the Yjs update: the document name (at most 512 bytes), the room
+/// name and numeric fields.
 const AROUND_UPDATE: usize = 1_024;
-/// The gateway must send an acknowledgement to the room once this many replies are unacknowledged, or once the frames
-/// that those replies answer total `MAX_OWED_BYTES`.
+/// Number of unacknowledged replies at which the gateway must send an acknowledgement to the room. The gateway must
+/// also send one when the requests behind those replies total `MAX_OWED_BYTES`.
 const MAX_OWED_FRAMES: u64 = 64;
 const MAX_OWED_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES / 4;
-/// Limits on the number and total size of frames that await a reply. The session's own flow control also counts
-/// answered frames, until the gateway acknowledges the replies. `MAX_FRAMES` and `MAX_BYTES` are lower than the
-/// session's limits, to leave room for the answered frames.
+/// Limits on the number and total size of frames that await a reply. The session has its own flow-control limits,
+/// against which a frame still counts after its reply, until the gateway acknowledges that reply. `MAX_FRAMES` and
+/// `MAX_BYTES` are lower than the session's limits, to leave space for such answered frames.
 const MAX_FRAMES: usize = MAX_UNACKNOWLEDGED_FRAMES - 2 * MAX_OWED_FRAMES as usize;
 const MAX_BYTES: usize = MAX_UNACKNOWLEDGED_BYTES - MAX_OWED_BYTES - UPDATE_PART_BYTES / 4;
 
@@ -34,12 +35,13 @@ pub struct Origin {
     pub is_answer: bool,
 }
 
-/// The outcome of an update, known once the room has replied to all parts of the update.
+/// The outcome of an editor's update. An update may be pushed in several parts, and its outcome is known once the room
+/// has replied to all of them.
 #[derive(Debug)]
 pub struct Settled {
     pub origin: Origin,
     pub deletes: bool,
-    /// The error of the first rejected part, if any.
+    /// The error for the first part of the update that the room rejected, if any.
     pub refusal: Option<Status>,
 }
 
@@ -47,8 +49,8 @@ pub struct Settled {
 struct Update {
     origin: Origin,
     deletes: bool,
-    /// Parts of the update that are not sent yet. The next field, `under_way`, is the number of parts that were sent
-    /// and await a reply.
+    /// Parts of the update that have not been sent yet. Parts that were sent and await a reply are counted in
+    /// `under_way`.
     waiting: VecDeque<Bytes>,
     under_way: usize,
     refusal: Option<Status>,
@@ -73,9 +75,11 @@ pub struct Pushes {
     /// In-flight frames, oldest first.
     under_way: VecDeque<Frame>,
     bytes: usize,
-    /// The sequence number of the newest push that the room has replied to. All earlier pushes have replies too.
+    /// Sequence number of the newest update frame that the room has replied to. All earlier update frames have replies
+    /// too.
     answered: u64,
-    /// Total size and number of the frames whose replies the gateway has received but not yet acknowledged to the room.
+    /// Total size and number of the frames that the room has answered, but whose answers the gateway has not yet
+    /// acknowledged.
     owed_bytes: usize,
     owed_frames: u64,
 }
@@ -96,15 +100,16 @@ impl Pushes {
         gathered
     }
 
-    /// Queues an update, given as one or more parts to push.
+    /// Queues an update for pushing to the room. `parts` holds the whole update, or the pieces into which it was split.
     pub fn enter(&mut self, parts: Vec<Bytes>, origin: Origin) {
-        // Check whether the update deletes anything. Its last part ends with the delete set, and an empty delete set is
-        // a single 0 byte.
+        // Check whether the update deletes anything. If the update was split, the delete set is at the end of the last
+        // part. An empty delete set is a single 0 byte.
         let deletes = parts.last().and_then(|part| part.last()) != Some(&0);
         self.updates.push_back(Update { origin, deletes, waiting: parts.into(), under_way: 0, refusal: None });
     }
 
-    /// True if more updates can be accepted: no part is waiting to be sent, and the merge buffer is below its limit.
+    /// True if more updates from the editor can be accepted. That requires that no part of an earlier update still
+    /// waits to be sent, and that the buffer of updates to merge is below its size limit.
     pub fn is_ready(&self) -> bool {
         self.typed_bytes < MAX_GATHERED_BYTES && self.updates.back().is_none_or(|update| update.waiting.is_empty())
     }
@@ -127,8 +132,9 @@ impl Pushes {
         Some(part)
     }
 
-    /// Records the room's reply to one pushed part of an update. If the room stored the part, advances the Yjs clocks
-    /// in `room`. Returns the update's outcome once the room has replied to all parts of the update.
+    /// Records the server's reply to one part of an update; a large update is pushed in several parts. If the part was
+    /// stored, advances `room`, the known state vector of the room's document. Returns the update's outcome once all
+    /// its parts have a reply.
     pub fn answered(&mut self, sequence: u64, refusal: Option<Status>, room: &mut Clocks) -> Option<Settled> {
         // The host replies to pushes in the order of sending, so this reply must belong to the oldest frame in flight.
         let Frame { bytes, clocks, .. } = self.under_way.pop_front_if(|first| first.sequence == sequence)?;
@@ -156,8 +162,8 @@ impl Pushes {
         Some(Settled { origin, deletes, refusal })
     }
 
-    /// Returns the value for the `acknowledged` field of the next frame to the room. Resets the count and size of
-    /// unacknowledged replies to zero.
+    /// Marks all of the room's replies so far as acknowledged. Returns the value to send in the `acknowledged` field of
+    /// the next frame to the room.
     pub fn acknowledge(&mut self) -> u64 {
         (self.owed_bytes, self.owed_frames) = (0, 0);
         self.answered

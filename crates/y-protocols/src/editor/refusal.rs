@@ -1,13 +1,13 @@
 //! Tracks updates that the room rejected with a non-retryable error, such as "document too large". Decides when to ask
 //! the editor to resend them.
 //!
-//! The editor's later updates depend on the rejected update and fail too. The gateway does not start a new sync for the
-//! later updates, because the editor would only resend the rejected update. The gateway reports the original rejection
-//! reason instead.
+//! The editor's later updates depend on the rejected update, so they fail too, for missing dependencies. Such a failure
+//! normally makes the gateway ask the editor to sync again. Here the editor would only resend the rejected update, so
+//! the gateway reports the original rejection reason instead.
 //!
-//! A retry can succeed once the user deletes the excess content. After the first deletion, the gateway immediately asks
-//! the editor to sync again. After further deletions, the gateway asks at most once per ping interval, because the
-//! editor's sync step 2 may be as large as the document.
+//! Resending can succeed once the user has deleted the excess content. When the user first deletes something, the
+//! gateway immediately asks the editor to sync again. After further deletions, the gateway asks at most once per ping
+//! interval, because the editor's answer (sync step 2) may be as large as the document.
 //!
 //! If an update was rejected only because of an ongoing cluster upgrade, the gateway asks the editor to resend it after
 //! the upgrade.
@@ -31,26 +31,27 @@ impl Refusal {
         self.messages += messages;
     }
 
-    /// Records that the editor has deleted some content. The deletion may have removed the oversized content that
-    /// caused the rejection, so a retry may succeed.
+    /// Records that the editor has deleted some content. If the room rejected an earlier update as too large, the
+    /// deleted content may have been the cause, so a retry may now succeed.
     pub fn note_retry_may_succeed(&mut self) {
         self.may_be_over = true;
     }
 
-    /// Records that the rejected updates can be saved once all hosts are upgraded.
+    /// Records that the updates were rejected only because some hosts still run an older version. They can be saved
+    /// once all hosts are upgraded.
     pub fn retry_after_cluster_upgrade(&mut self) {
         self.ends_with_an_upgrade = true;
     }
 
-    /// Allows the gateway to ask the editor once more for the rejected updates. The gateway calls this method on each
-    /// ping, so there is at most one retry per ping interval.
+    /// Allows one more request to the editor to resend its rejected updates. The gateway calls this method each time it
+    /// pings the editor, which limits such requests to one per ping interval.
     pub fn ping(&mut self, is_upgraded: bool) {
         self.was_asked = false;
         self.may_be_over |= is_upgraded && self.ends_with_an_upgrade;
     }
 
-    /// Returns true if the gateway should now ask the editor to resend the rejected updates. After returning true,
-    /// returns false at least until the next ping.
+    /// Returns true if the gateway should now ask the editor to resend the rejected updates. Returns true at most once
+    /// between two pings that the gateway sends to the editor.
     pub fn take_retry_if_due(&mut self) -> bool {
         let is_due = self.may_be_over && !self.was_asked;
         if is_due {

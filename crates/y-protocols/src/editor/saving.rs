@@ -1,5 +1,5 @@
-//! Saves an editor's updates. The gateway validates each part of an update and pushes the valid parts to the room. For
-//! each part that is not saved, the gateway tells the editor why.
+//! Saves an editor's updates. The gateway validates the content of each update, and pushes the valid content to the
+//! room. If some content is not saved, the gateway tells the editor why.
 
 use bytes::Bytes;
 use conclave_document::{Accepted, LeftOut, UpdateError, accept, collect};
@@ -13,31 +13,33 @@ use super::refusal::Refusal;
 use super::{Editor, Outputs, Phase, close};
 use crate::message::EMPTY_UPDATE;
 
-/// Message sent once to an editor whose sync step 2 contains changes that depend on updates that neither the editor nor
-/// the room has.
+/// Warning for an editor whose sync step 2 contains changes with missing dependencies, which neither the editor nor the
+/// room has. The gateway sends the warning only once.
 pub(super) const HOLES: &str = "changes that build on others which were never sent are not saved until those come";
 /// Message sent to an editor whose large value cannot be saved until the cluster is upgraded.
 pub(super) const UPGRADED: &str =
     "the cluster is being upgraded: values of this size are saved once that is done, or delete it to save the rest now";
-/// Maximum number of rejection reasons that the editor is sent for one update. An old document can have thousands of
-/// parts that Conclave cannot store.
+/// Maximum number of rejection reasons that the gateway sends to an editor for one update. An update that uploads an
+/// old document can have thousands of parts that Conclave cannot store.
 pub(super) const MAX_REASONS: usize = 16;
 pub(super) const MORE_LEFT_OUT: &str = "more parts of the same update were left out";
-/// Type of the stateless message that tells a Hocuspocus editor why something is not saved.
+/// Value of the `type` field in the Hocuspocus "stateless" message that tells an editor why some of its content is not
+/// saved.
 const LEFT_OUT_TYPE: &str = "conclave.left_out";
 
 impl Editor {
     pub(super) fn push(&mut self, update: Bytes, origin: Origin, out: &mut Outputs) {
         let Origin { messages, is_answer } = origin;
         // A sync step 2 always contains the editor's whole delete set, including deletions that the room already has.
-        // To find out whether the step 2 has anything new, compare it with the updates that the gateway sent to the
-        // editor.
+        // So a step 2 that is not empty may still have nothing new. To find out, compare it with the updates that the
+        // gateway sent to the editor.
         let told = if is_answer { self.news.answered() } else { None };
         let nothing_new = match told {
             _ if update[..] == EMPTY_UPDATE => true,
             Some(told) => told.already_contain_sync_step_2(&update),
-            // The gateway has no copies of the updates that it sent, so it cannot check whether the deletions are new.
-            // If the sync step 2 of a read-only editor has only deletions, assume that the room already has them.
+            // Without copies of the updates that it sent to the editor, the gateway cannot check whether the deletions
+            // in a sync step 2 are new. If the editor is read-only and its step 2 has only deletions, assume that the
+            // room already has them.
             None => is_answer && self.options.read_only && update.first() == Some(&0),
         };
         if nothing_new {
@@ -47,7 +49,8 @@ impl Editor {
             return self.report_rejected_update("the token allows to read the document, not to edit it", messages, out);
         }
         // Strip deleted content from a sync step 2, so that the room does not have to store it. For example, after the
-        // user undoes a paste, Yjs still sends the pasted content in every step 2 while a redo is possible.
+        // user undoes a paste, Yjs keeps the pasted content so that the user can redo the paste. Yjs then sends that
+        // content in every step 2.
         let update = if is_answer { collect(&update) } else { update };
         let known = is_answer.then_some(&self.room);
         match accept(&update, known, self.max_update_bytes) {
@@ -57,8 +60,8 @@ impl Editor {
         }
     }
 
-    /// True if `accepted` omits a value only because some host still runs an older version with a lower size limit. The
-    /// value stays unsaved in the editor until all hosts are upgraded.
+    /// True if a value was left out of `accepted` only because some host still runs an older version with a lower size
+    /// limit. The value stays unsaved in the editor until all hosts are upgraded.
     fn omits_value_only_until_upgrade(&self, accepted: &Accepted) -> bool {
         let is_for_later = |part: &LeftOut| match part.reason {
             UpdateError::TooLarge { bytes, .. } => bytes <= MAX_UPDATE_BYTES,
@@ -141,9 +144,9 @@ impl Editor {
                 let reason = refused.reason.clone();
                 self.refuse(&reason, origin.messages, out);
             }
-            // Ask the editor to sync again. DOCUMENT_NOT_FOUND means that the document was just deleted or renamed. Do
-            // not close the document yet, because the room is about to send an event that says which of the two
-            // happened.
+            // Ask the editor to sync again. DOCUMENT_NOT_FOUND means that the document was just deleted or renamed.
+            // Even then, do not close the document yet: the room is about to send an event that says whether it was
+            // deleted or renamed.
             (Some(_), Some(ErrorReason::NeedSync | ErrorReason::DocumentNotFound), _) => {
                 let was_asked = self.awaited.is_some();
                 *self.awaited.get_or_insert(0) += origin.messages;
@@ -156,15 +159,15 @@ impl Editor {
                 Some(ErrorReason::UpdateInvalid | ErrorReason::DocumentTooLarge | ErrorReason::ScopeMissing),
                 _,
             ) => return self.refuse(&status.message, origin.messages, out),
-            // The update is within the size limit of an upgraded cluster, but the host still applies the old, lower
-            // limit. Ask the editor to resend the update after the upgrade.
+            // The host still applies the lower size limit of an older Conclave version, and the update fits only the
+            // new limit. Ask the editor to resend the update after the cluster is upgraded.
             (Some(_), Some(ErrorReason::TooLarge), _) => return self.hold(origin.messages, out),
             // Any other error closes the document. The editor still has the update and resends it after reconnecting.
             (Some(status), ..) => return close(&status, out),
         }
-        // A new deletion may have removed the oversized content that caused an earlier rejection, so ask the editor to
-        // resend the rejected updates. Deletions in a sync step 2 do not trigger a retry, because every step 2 repeats
-        // all old deletions.
+        // The editor has deleted content, perhaps the oversized content for which an earlier update was rejected. So
+        // ask the editor to resend the rejected updates. Deletions in a sync step 2 do not trigger this retry, because
+        // every step 2 repeats all old deletions.
         if deletes && !origin.is_answer {
             self.refused.iter_mut().for_each(Refusal::note_retry_may_succeed);
             self.ask_editor_to_resend_rejected_updates(out);
@@ -172,7 +175,7 @@ impl Editor {
     }
 
     /// Confirms to the editor that an update is stored. If the update is a sync step 2, also confirms all previously
-    /// rejected updates, because a step 2 repeats them.
+    /// rejected updates, because a sync step 2 contains their changes again.
     fn accept(&mut self, origin: Origin, out: &mut Outputs) {
         let refused = if origin.is_answer { self.refused.take() } else { None };
         if refused.is_some() {
@@ -181,13 +184,14 @@ impl Editor {
         self.send_sync_status(true, origin.messages + refused.map_or(0, |refused| refused.messages), out);
     }
 
-    /// Rejects an update as non-retryable and reports the reason.
+    /// Rejects an editor's update with an error that a retry would not fix, and tells the editor the reason.
     fn refuse(&mut self, reason: &str, messages: u64, out: &mut Outputs) {
         self.refused.get_or_insert_default().add(reason, messages);
         self.report_rejected_update(reason, messages, out);
     }
 
-    /// Rejects an update for now. The gateway asks the editor to resend the update after the cluster is upgraded.
+    /// Rejects an update that cannot be saved until the cluster is upgraded. After the upgrade, the gateway asks the
+    /// editor to resend the update.
     fn hold(&mut self, messages: u64, out: &mut Outputs) {
         self.refuse(UPGRADED, messages, out);
         self.refused.iter_mut().for_each(Refusal::retry_after_cluster_upgrade);

@@ -7,7 +7,8 @@ use conclave_proto::v1::client_frame::Body;
 
 macro_rules! frames {
     ($($variant:ident: $method:ident($request:ident) -> $response:ident;)*) => {
-        /// Returns the unary method of a frame body, as `Service/Method`, and its encoded request.
+        /// Converts the body of a session frame to the equivalent unary call. Returns the method, as `Service/Method`,
+        /// and the encoded request.
         pub fn unary(body: Body) -> (&'static str, Bytes) {
             match body {
                 $(Body::$variant(request) => method_and_bytes(&request),)*

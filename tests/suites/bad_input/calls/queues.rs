@@ -52,8 +52,8 @@ pub fn mistakes() -> Vec<Mistake> {
     all
 }
 
-/// Returns one request of each kind that needs a permission, together with the name of that permission (its scope). The
-/// requests address an existing queue.
+/// Returns one request of each kind that needs a scope (a permission), each with a description and the name of that
+/// scope. The requests address an existing queue.
 pub fn gated() -> Vec<(&'static str, &'static str, Body)> {
     let rows = [
         ("create a queue without the scope", "queues.send", create(NOTHING, QueueSettings::default())),

@@ -1,5 +1,5 @@
-//! Calls each method with tokens that lack the needed permission (scope). A token has no permissions, or all
-//! permissions except the needed one, or permissions only for other paths.
+//! Calls each method with tokens that lack the needed permission (scope). There are three kinds of such tokens: one has
+//! no permissions, one has all except the needed one, and one has permissions only for other paths.
 
 use bytes::Bytes;
 use conclave_auth::{
@@ -85,7 +85,8 @@ pub fn matrix(place: &Fixture) -> Vec<Call> {
 
 type Make = Box<dyn Fn() -> Call>;
 
-/// Returns one call per method, each paired with the name of the permission (scope) that the method needs.
+/// Returns calls that must fail because the caller lacks a permission (scope). Each call is paired with the name of
+/// that scope.
 fn gated() -> Vec<(&'static str, Make)> {
     fn row<M: prost::Message + Clone + 'static>(
         scope: &'static str,

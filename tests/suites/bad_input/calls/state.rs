@@ -1,5 +1,6 @@
-//! Invalid requests to `StateService` with one mistake each, used both as calls and as session frames. None of them
-//! needs or creates an entry; mistakes that depend on the room's state are in [`crate::scenarios`].
+//! Invalid requests to `StateService` with one mistake each, used both as calls and as session frames. None of the
+//! requests needs or creates a key-value entry. Requests that are invalid only in a certain state of the room are in
+//! [`crate::scenarios`].
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Requests to `StateService` that the token does not allow, used both as calls and as session frames.
+//! Defines requests to `StateService` that must be refused because the token lacks the permission. Each is sent both as
+//! a call and as a session frame.
 
 use conclave_auth::{AccessibleRooms, GrantedPath, PathRights, Rights};
 use conclave_proto::v1::{DescribeStateRequest, GetEntryRequest, PutEntryRequest, RequestProgressRequest, StateLimits};
@@ -88,7 +89,8 @@ pub fn denied_watches() -> Vec<(Rights, WatchMistake)> {
     all
 }
 
-/// Returns every permission, but `state` only to read under `config/` and to write under `locks/`.
+/// Returns all permissions, except that `state` is limited to reading keys under `config/`, and to reading and writing
+/// keys under `locks/`.
 fn rights_for_two_prefixes() -> Rights {
     let granted = |path: &str, read_only| GrantedPath { pattern: path.into(), read_only };
     Rights { state: PathRights::Paths(vec![granted("config/*", true), granted("locks/*", false)]), ..everything() }

@@ -14,7 +14,8 @@ use crate::place::{Fixture, QUEUE};
 
 const THERE: &str = "rooms/elsewhere/queues/jobs";
 
-/// Returns the invalid queue requests as frames. They must get the same errors as the unary calls.
+/// Returns test cases that send invalid queue requests as session frames. Each request must get the same error as it
+/// does in a unary call.
 pub fn requests(place: &Fixture) -> Vec<Case> {
     let mistakes = mistakes().into_iter();
     let mut all: Vec<Case> =
@@ -65,7 +66,8 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     all
 }
 
-/// Returns cases whose token has every permission except the one that the frame needs.
+/// Returns test cases that each send a frame with a token that has every permission except the one that the frame
+/// needs.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let lacking = |scope: &'static str, name, frame| {
         let rights: Rights = without(scope);

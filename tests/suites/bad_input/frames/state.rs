@@ -35,7 +35,7 @@ pub fn subscriptions(place: &Fixture) -> Vec<Case> {
     all
 }
 
-/// Returns frames and subscriptions that the session's token does not allow.
+/// Returns test cases whose frames and subscriptions need a permission that the session's token lacks.
 pub fn scopes(place: &Fixture) -> Vec<Case> {
     let guest = |rights| place.with("guest", rights).expect("a token is made");
     let requests =

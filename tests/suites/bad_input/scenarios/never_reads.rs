@@ -30,8 +30,8 @@ use crate::place::{Fixture, make_room};
 const ROOM: &str = "rooms/crowded";
 const DOCUMENT: &str = "rooms/crowded/documents/board";
 
-/// Number of ephemeral messages to send. The buffers and flow-control windows between sender and subscriber hold far
-/// fewer messages, so the server must drop some.
+/// Number of ephemeral messages to send to a subscriber that never reads. The buffers and flow-control windows on the
+/// way to the subscriber hold far fewer messages, so the server must drop some.
 const EPHEMERAL: u64 = 2_000;
 const EPHEMERAL_BYTES: usize = 32 << 10;
 const POSTS: u64 = 4_000;
@@ -183,7 +183,7 @@ async fn open_session_and_subscribe(client: &RawClient) -> Result<(RawSession, R
     Ok((session, heard))
 }
 
-/// gRPC server streams for the room's messages, document and ephemeral messages, plus a stream that watches the whole
+/// Four gRPC server streams: one each for the room's message log, its document, its ephemeral messages, and the whole
 /// room.
 struct Streams {
     log: Streaming<Bytes>,
@@ -195,8 +195,9 @@ struct Streams {
 impl Streams {
     async fn open(client: &RawClient) -> Result<Streams> {
         let mut ephemeral = client.stream(RECEIVE_EPHEMERAL, encoded(listen(ROOM, ""))).await?;
-        // Wait until the subscription to ephemeral messages is active: an ephemeral message that is sent earlier is
-        // lost. The other three streams carry stored events, which they can still read if they subscribe late.
+        // Wait until the subscription to ephemeral messages is active, because it would miss any message sent before
+        // then. The other three streams need no such wait: their events are stored, so a late subscriber still gets
+        // them.
         ephemeral.message().await?.context("no Live")?;
         Ok(Streams {
             log: client.stream(FOLLOW, encoded(follow(ROOM, 0))).await?,

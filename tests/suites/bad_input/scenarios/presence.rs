@@ -101,7 +101,7 @@ async fn attached(session: &mut RawSession, sequence: u64, name: &str) -> Result
     }
 }
 
-/// Checks that an ephemeral message to this name still reaches its participant.
+/// Checks that the participant called `name` can still be reached by an ephemeral message.
 async fn check_participant_is_reachable(place: &Fixture, name: &str) -> Result<()> {
     let request: SendEphemeralRequest = ephemeral(ROOM, message("still there?"), &[name]);
     let sent = place.client.send_ephemeral(request).await.context("the holder was harmed")?;

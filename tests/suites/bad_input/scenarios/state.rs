@@ -74,7 +74,8 @@ async fn add_to_a_non_integer_is_refused(place: &Fixture) -> Result<()> {
         checked.with_context(|| format!("the value {}", value.escape_ascii()))?;
         ensure!(value_of(place, room, "counter").await? == value, "a refused add changed the value");
     }
-    // An add must accept a number with a trailing newline, because values written with `echo` have one.
+    // `add_to_entry` must accept a stored number with a trailing newline, because values written with `echo` end in a
+    // newline.
     session.put_entry(put(room, "counter", "41\n")).await?;
     ensure!(session.add_to_entry(add(room, "counter", 1)).await?.sum == 42, "the sum is not 42");
     session.close().await;

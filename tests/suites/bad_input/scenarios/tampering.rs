@@ -18,8 +18,8 @@ use crate::expected::{invalid_yjs_update, missing_dependencies_error};
 use crate::place::{Fixture, ROOM};
 use crate::updates;
 
-/// Number of updates with missing dependencies to send. An earlier measurement of how yrs copes with such updates used
-/// the same number.
+/// Number of updates with missing dependencies that the test sends. The number is taken from an earlier experiment on
+/// how yrs copes with such updates.
 const ORPHANS: u64 = 8_000;
 const SEEDS: [u64; 4] = [1, 2, 3, 4];
 /// Number of rounds of random edits per seed. Each round uses a new Yjs client id.

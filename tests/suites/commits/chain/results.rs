@@ -1,4 +1,4 @@
-//! Checks the room after the last stage of the chain of queues has processed all items.
+//! Checks the room's contents at the end of the test, when all items have passed through the whole chain of queues.
 
 use anyhow::{Context, Result, ensure};
 use conclave_client::Client;
@@ -15,8 +15,8 @@ pub async fn list_queues(client: &Client) -> Result<Vec<Queue>> {
     eventually("the queues", || async { Ok(client.list_queues(request.clone()).await?.queues) }).await
 }
 
-/// Requires that all queues are empty, and that each stage got and acknowledged `items` items. Returns the number of
-/// deliveries that were not an item's first.
+/// Checks that all queues are empty, and that the input queue of each stage had exactly `items` items sent and
+/// acknowledged. Returns the number of redeliveries.
 pub async fn require_empty_queues(client: &Client, items: u64) -> Result<u64> {
     let queues = list_queues(client).await?;
     for queue in &queues {
@@ -32,8 +32,9 @@ pub async fn require_empty_queues(client: &Client, items: u64) -> Result<u64> {
     Ok(repeated)
 }
 
-/// Requires that the room's state holds one result for each stage and item, with the value 1, and nothing else. Returns
-/// the number of results.
+/// Requires that the room's key-value state holds exactly one result entry for each pair of worker stage and item, and
+/// no other entry. Each result must have the value 1, which shows that the stage processed the item exactly once.
+/// Returns the number of results.
 pub async fn require_each_result_once(client: &Client, items: u64) -> Result<u64> {
     let keys_of = |stage| (0..items).map(move |item| result_key(stage, &format!("{item:08}")));
     let mut expected = (1..=STAGES).flat_map(keys_of);

@@ -1,5 +1,5 @@
-//! The worker processes of a test that passes items through a chain of queues. Each worker receives a batch of items
-//! and finishes the batch with one commit.
+//! The worker processes of a test that passes items through a chain of queues. Each worker receives a batch of items,
+//! and then acks them and writes their results in one atomic commit.
 
 use std::os::unix::process::parent_id;
 use std::time::Duration;
@@ -26,17 +26,18 @@ const ASSIGNMENT: &str = "CONCLAVE_CHAIN_WORKER";
 /// Lease of a delivery. It is about as long as a failover, so some workers lose their leases when a host is killed.
 const LEASE: Duration = Duration::from_secs(2);
 const RECEIVE_WAIT: Duration = Duration::from_secs(1);
-/// Number of batches into which the workers split one portion, which is the items that the test sends between two
-/// kills. Small batches keep all stages busy at the same time.
+/// The test sends one portion of items between two kills. This is the number of batches in which the workers receive a
+/// portion. Small batches keep the workers of all stages busy at the same time.
 const BATCHES_PER_PORTION: u64 = 32;
-/// Maximum number of items in a batch. A commit may have 128 writes, and a batch's commit needs one write per item,
-/// plus the send and the ack.
+/// Maximum number of items that a worker handles in one commit. The commit needs one write per item, plus one for the
+/// send and one for the ack. That total must stay within the limit of 128 writes per commit.
 const LARGEST_BATCH: u64 = 64;
 /// Start of the line that a worker logs when its commit is refused because the worker no longer holds one of the
 /// deliveries.
 const REFUSED: &str = "commit refused";
 
-/// The form in which a worker sends its requests. Each stage has one worker of each form.
+/// The way in which a worker sends its requests: as unary calls or as session frames. Each stage of the worker chain
+/// has one worker of each kind.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 enum Form {
     Calls,
@@ -96,7 +97,8 @@ impl Workers {
         Ok(Workers { processes, kills: 0 })
     }
 
-    /// Kills one worker of each stage with SIGKILL, and starts it again. The workers of a stage take turns.
+    /// Kills one worker of each pipeline stage with SIGKILL, and starts it again. Each call picks the next worker of
+    /// the stage.
     pub fn kill_and_restart_one_per_stage(&mut self) -> Result<()> {
         self.kills += 1;
         for (stage, processes) in self.processes.chunks_mut(FORMS.len()).enumerate() {
@@ -161,8 +163,9 @@ pub async fn run(assignment: Assignment) -> Result<()> {
     Ok(())
 }
 
-/// Builds the commit that adds 1 to the result of each item, sends the items to the next stage, and acknowledges them.
-/// The acknowledgement is the last write, so that its refusal has to undo all other writes.
+/// Builds a worker's commit for one stage of the chain of queues. The commit adds 1 to each item's result entry, sends
+/// the items to the next stage's queue, and acks the deliveries. The ack is the last write. If the room refuses the
+/// ack, it must therefore undo all other writes.
 fn build_stage_commit(stage: usize, deliveries: &[Delivery]) -> Result<CommitRequest> {
     let mut writes = Vec::new();
     for delivery in deliveries {
@@ -218,7 +221,7 @@ fn is_temporary(error: &ClientError) -> bool {
     match error.reason {
         Some(ErrorReason::Overloaded | ErrorReason::StaleEpoch) => true,
         Some(_) => error.code == Code::Unavailable,
-        // An error without a reason comes from the connection.
+        // An error without an `ErrorReason` is a connection failure, which is temporary.
         None => true,
     }
 }

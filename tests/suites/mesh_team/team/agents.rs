@@ -1,4 +1,5 @@
-//! Runs one process of `tests/mesh/agent.py` for each agent, and merges their journals.
+//! Runs one process of `tests/mesh/agent.py` for each agent. Each process prints a journal of what it does, and this
+//! module merges the journals.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,10 +18,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::{AGENTS, MESH};
 use crate::packages::{isolated_command, sources};
 
-/// Time limit for an agent to write an expected journal entry. It is longer than the time for which an agent retries a
-/// call.
+/// Time limit for an agent to write an expected entry to its journal (its log of events). The limit is longer than an
+/// agent keeps retrying a failed call.
 const ENTRY_WITHIN: Duration = Duration::from_secs(60);
-/// Number of journal entries in the message of a failed test.
+/// Number of entries of the agents' event journal that a failed test prints.
 const SHOWN_ENTRIES: usize = 60;
 
 #[derive(Debug, Clone)]
@@ -29,13 +30,14 @@ pub struct Entry {
     pub event: Event,
 }
 
-/// One line of an agent's journal. A gateway is named by its position among the agent's gateways.
+/// One line of the journal in which an agent records its actions. An event refers to a gateway by its index in the
+/// agent's list of gateways.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub enum Event {
     /// The agent has connected to all gateways.
     Ready,
-    /// The agent is about to call a tool for a task that it holds.
+    /// The agent is about to call a tool to work on a task that it has claimed.
     Calling {
         tool: String,
         task: String,
@@ -45,13 +47,14 @@ pub enum Event {
     GatewayLost {
         gateway: usize,
     },
-    /// A call got status 503 or the tool error `unavailable`, and the agent repeats the call.
+    /// A call got status 503 or the tool error `unavailable`. The agent repeats the call.
     Unavailable,
-    /// The agent is about to stop itself with SIGSTOP. Its next call is `done` for this task.
+    /// The agent is about to stop itself with SIGSTOP. Once resumed, it will call the tool `done` to report this task
+    /// as finished.
     Suspending {
         task: String,
     },
-    /// The server accepted `done`.
+    /// The agent reported a task as finished with the tool `done`, and the server accepted the report.
     Finished {
         task: String,
         report: String,
@@ -69,7 +72,7 @@ pub enum Event {
         id: u64,
         text: String,
     },
-    /// The agent's output has ended. The test adds this entry.
+    /// The agent's output has ended. The test adds this journal entry itself; the agent does not print it.
     Exited,
 }
 
@@ -78,7 +81,8 @@ pub struct Agents {
     processes: BTreeMap<&'static str, Child>,
     unread: SelectAll<BoxStream<'static, Result<Entry>>>,
     journal: Vec<Entry>,
-    /// Position in `journal` at which the current round began. Waits ignore earlier entries.
+    /// Position in `journal` at which the current round of the test began. Methods that wait for a journal entry ignore
+    /// the entries before this position.
     round_start: usize,
     suspend_file: PathBuf,
 }
@@ -114,7 +118,8 @@ impl Agents {
         Ok(std::fs::write(&self.suspend_file, "")?)
     }
 
-    /// Returns the agent that was suspended in this round, and the task that it held.
+    /// Waits until an agent reports that it is about to suspend itself with SIGSTOP. Returns that agent and the task
+    /// that it holds.
     pub async fn wait_for_suspension(&mut self) -> Result<(&'static str, String)> {
         let suspension = |entry: &Entry| match &entry.event {
             Event::Suspending { task } => Some((entry.agent, task.clone())),
@@ -123,7 +128,8 @@ impl Agents {
         self.find_or_wait("an agent to be suspended", suspension).await
     }
 
-    /// Sends SIGCONT. Fails unless the kernel confirms that the agent's process is stopped.
+    /// Resumes the agent's suspended process with SIGCONT. Fails if the kernel does not report the process as suspended
+    /// beforehand.
     pub fn resume(&self, agent: &str) -> Result<()> {
         let pid = self.processes[agent].id().and_then(|id| Pid::from_raw(id.cast_signed())).context("no process id")?;
         let change = waitpid(Some(pid), WaitOptions::UNTRACED | WaitOptions::NOHANG)?;
@@ -141,13 +147,14 @@ impl Agents {
         self.find_or_wait(&format!("an agent to call {wanted}"), gateway).await
     }
 
-    /// Returns the first matching journal entry since the last `begin_round` call. Waits for such an entry if there is
-    /// none yet.
+    /// Returns the first entry in the agents' journal that satisfies `matches` and was added since the last
+    /// `begin_round` call. Waits for such an entry if there is none yet.
     pub async fn wait_for(&mut self, what: &str, matches: impl Fn(&Entry) -> bool) -> Result<Entry> {
         self.find_or_wait(what, |entry| matches(entry).then(|| entry.clone())).await
     }
 
-    /// Waits until every agent has reported an event that satisfies `matches` in the current round of the test.
+    /// Waits until every agent has reported an event that satisfies `matches`. Only events since the last `begin_round`
+    /// call count.
     pub async fn wait_for_each(&mut self, what: &str, matches: impl Fn(&Event) -> bool) -> Result<()> {
         for agent in AGENTS {
             self.wait_for(&format!("{agent} {what}"), |entry| entry.agent == agent && matches(&entry.event)).await?;
@@ -155,7 +162,8 @@ impl Agents {
         Ok(())
     }
 
-    /// Reads the journals to their ends, and checks that every agent exits successfully.
+    /// Reads the event log (journal) of every agent process to its end, and checks that each process exits
+    /// successfully.
     pub async fn wait_for_exit(&mut self) -> Result<()> {
         self.wait_for_each("to exit", |event| *event == Event::Exited).await?;
         for (agent, process) in &mut self.processes {
@@ -165,7 +173,7 @@ impl Agents {
         Ok(())
     }
 
-    /// Formats the end of the merged journal, for the message of a failed test.
+    /// Formats the last events that the agents have reported, for the message of a failed test.
     pub fn format_last_journal_entries(&self) -> String {
         let entries = &self.journal[self.journal.len().saturating_sub(SHOWN_ENTRIES)..];
         let lines: Vec<String> = entries.iter().map(|entry| format!("{}: {:?}", entry.agent, entry.event)).collect();

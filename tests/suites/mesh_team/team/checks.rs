@@ -1,4 +1,5 @@
-//! Compares the agents' journals with the server's state. Every report and every message has a unique text.
+//! Compares what the agents recorded in their journals with the server's state. Every task report and every message has
+//! a unique text, by which the checks identify it.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +27,8 @@ pub fn each_task_was_done_once(journal: &[Entry], tasks: &[Value]) -> Result<()>
     Ok(())
 }
 
-/// Checks that no task report that the server refused with `claim_lost` appears in `board`, which is an answer of the
-/// tool `status`.
+/// Checks that `board`, an answer of the tool `status`, shows none of the agents' reports that the server refused with
+/// `claim_lost`.
 pub fn no_refused_report_is_on_the_board(journal: &[Entry], board: &Value) -> Result<()> {
     let agents = board["agents"].as_array().map(Vec::as_slice).unwrap_or_default();
     ensure!(!agents.is_empty(), "the board lists no agents: {board}");
@@ -61,8 +62,8 @@ pub fn each_question_was_answered_once(journal: &[Entry], stored: &BTreeMap<u64,
     Ok(questions.len())
 }
 
-/// Checks that the server stores exactly the messages that `agent` sent, and that `agent` received each message for it
-/// once and in order.
+/// Checks that the server stores exactly the messages that `agent` sent. Also checks that `agent` received every
+/// message addressed to it, once and in order.
 fn check_journal_matches_stored_messages(
     journal: &[Entry],
     agent: &str,

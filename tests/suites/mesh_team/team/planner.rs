@@ -1,6 +1,7 @@
-//! Plays the agent that adds the tasks, and reads the server's state for the checks.
+//! Acts as the planner, the agent that adds the tasks. Also reads the server's state, which the test then checks.
 //!
-//! The planner uses the cluster's own gateway, which is never killed. It repeats its calls during a failover.
+//! This agent (the planner) calls the gateway that was started with the cluster, which the test never kills. The
+//! planner retries its calls during a failover.
 
 use std::collections::BTreeMap;
 

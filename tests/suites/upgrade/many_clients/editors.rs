@@ -32,8 +32,8 @@ impl Editors {
         let editor = |number: usize| {
             let document = number / EDITORS_PER_DOCUMENT;
             let (provider, path) = PROVIDERS[number % EDITORS_PER_DOCUMENT / GATEWAYS];
-            // An edit counts as acknowledged once it reaches the editor's witness. The witness is the other editor that
-            // has the same document and provider, and it connects to the other gateway.
+            // An edit counts as acknowledged once a second editor, the witness, has received it. The witness uses the
+            // same document and the same Yjs provider, but connects to the other gateway.
             let witness = number - number % GATEWAYS + (number + 1) % GATEWAYS;
             let url = format!("ws://{}/{path}/{}", gateways[number % GATEWAYS], room_id(document));
             json!({"provider": provider, "url": url, "document": document_path(document), "witness": witness})
@@ -67,8 +67,8 @@ fn document_path(document: usize) -> String {
     format!("notes-{document}")
 }
 
-/// Checks that each document holds the edits of its editors once, and no other text. `written` has the number of edits
-/// of each editor.
+/// Checks that each document holds every edit of its editors exactly once, and no other text. `written` holds the
+/// number of edits that each editor made.
 pub async fn check_stored_edits(client: &Client, written: &[u64]) -> Result<()> {
     for (document, counts) in written.chunks(EDITORS_PER_DOCUMENT).enumerate() {
         let name = format!("rooms/{}/documents/{}", room_id(document), document_path(document));

@@ -1,4 +1,4 @@
-//! Figures that each client records, and the table that sums them up.
+//! Counts and latencies that each test client records, and the table that summarises them.
 
 use std::collections::BTreeMap;
 

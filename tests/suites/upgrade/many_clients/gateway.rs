@@ -1,4 +1,5 @@
-//! A gateway behind a load balancer, which is replaced in the way that Kubernetes replaces a pod of a Deployment.
+//! Runs a gateway behind a load balancer. The test can replace the gateway in the way that Kubernetes replaces a pod of
+//! a Deployment.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -12,7 +13,8 @@ use tokio::task::JoinSet;
 
 use crate::mixed::connect;
 
-/// A fixed address for clients, and the gateway process that gets the new connections to that address.
+/// A gateway process behind a small load balancer. Clients connect to the balancer's fixed address, and the balancer
+/// forwards each new connection to the current gateway process.
 pub struct BalancedGateway {
     address: SocketAddr,
     token: String,

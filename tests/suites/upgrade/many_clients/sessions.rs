@@ -18,8 +18,8 @@ use super::{CLIENTS, WRITE_EVERY, room_id};
 /// Number of gRPC connections that the sessions share. With one connection for each session, the test's process would
 /// need more than the usual limit of 1,024 file descriptors.
 const CONNECTIONS: usize = 20;
-/// Maximum page size of `ListItems`. One page holds all items of a session, because the test times out before a session
-/// can send this many.
+/// Maximum page size of `ListItems`. All items that one session sends fit on one page, because the test's time limit is
+/// too short for a session to send more.
 const PAGE_SIZE: u32 = 1_000;
 
 pub struct Sessions {

@@ -21,7 +21,8 @@ use crate::state::client::{Client, Entry, WatchMessage, Watcher};
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
 const MAX_RESPONSE_BYTES: usize = 40 << 20;
-/// Time limit for a status call. A member accepts connections but does not answer until it has joined its cluster.
+/// Time limit for a status call. The limit is needed because an etcd member that has not yet joined its cluster accepts
+/// connections but does not answer.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One connection to one member of the etcd cluster.
@@ -93,7 +94,8 @@ impl Client for EtcdClient {
     }
 
     async fn watch(&self) -> Result<EtcdWatcher> {
-        // `0` follows `/` in ASCII, so the range holds exactly the keys of the key space.
+        // All of this client's keys start with `key_space` and a `/`. The character `0` follows `/` in ASCII, so a
+        // range that ends here covers exactly those keys.
         let range_end = format!("{}0", self.key_space).into();
         let create_request = Some(WatchCreateRequest { key: self.full_key(""), range_end });
         let requests = stream::iter([WatchRequest { create_request }]).chain(stream::pending());

@@ -1,4 +1,5 @@
-//! Defines the options for TLS, and for the probe port that a node with TLS may need.
+//! Defines the options for TLS. Also defines the option for the probe port, a plain-text port for health checks that
+//! cannot use TLS.
 
 use super::{Kind, Section, Spec};
 

@@ -61,7 +61,8 @@ pub struct Settings {
     /// Maximum number of deliveries leased to one consumer, up to 10000; 0 for no per-consumer limit [new queue: 0]
     #[arg(long, value_name = "COUNT", value_parser = in_flight_limit_parser(0))]
     pub max_in_flight_per_consumer: Option<u32>,
-    /// Dead-letter queue in the same room; '' selects the default, such as jobs.dead for the queue jobs [new queue: '']
+    /// Queue in the same room that receives the dead letters; '' selects the default name, which is the queue's name
+    /// plus .dead, such as jobs.dead [new queue: '']
     #[arg(long, value_name = "QUEUE", value_parser = parse_optional_queue_name)]
     pub dead_letter_queue: Option<String>,
 }

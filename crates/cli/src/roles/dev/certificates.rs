@@ -21,7 +21,7 @@ const GATEWAY_KEY: &str = "gateway-key.pem";
 const NODE_CERT: &str = "node.pem";
 const NODE_KEY: &str = "node-key.pem";
 
-/// The folder `tls` in the data folder, with all its files.
+/// The certificate and key files in the subfolder `tls` of the data folder.
 pub(super) struct Certificates {
     folder: PathBuf,
 }
@@ -45,13 +45,14 @@ impl Certificates {
         GatewayTlsConfig { cert, key, client_ca: None, plain_text: PlainText::Refuse }
     }
 
-    /// Returns the settings that all hosts, the gateway and the operator commands share.
+    /// Returns the TLS settings that all hosts, the gateway and the operator commands share.
     pub fn node(&self) -> NodeTlsConfig {
         let [cert, key, ca] = [NODE_CERT, NODE_KEY, CA].map(|name| self.folder.join(name));
         NodeTlsConfig { files: NodeFiles { cert, key, ca }, mode: NodeTlsMode::Require }
     }
 
-    /// Returns the shell assignments that client and operator commands need, each followed by a space.
+    /// Returns the TLS environment variables that client and operator commands need, as a shell prefix: `NAME=value`
+    /// pairs, each followed by a space.
     pub fn shell_assignments(&self) -> String {
         let variables = [
             ("CONCLAVE_TLS_CA", CA),

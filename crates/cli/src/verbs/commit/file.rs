@@ -1,7 +1,8 @@
 //! Converts a commit file to a `CommitRequest`.
 //!
-//! The file is the request's protobuf JSON. For people, it also accepts the forms that other commands take: content as
-//! `text` or `json`, durations such as `5m`, and delivery ids such as `12.1`. The server checks names and limits.
+//! The file holds the request as protobuf JSON. To make the file easier to write by hand, the parser also accepts the
+//! notations of the other commands: content as `text` or `json`, durations such as `5m`, and delivery ids such as
+//! `12.1`. Checking names and limits is left to the server.
 
 mod conditions;
 mod decode;

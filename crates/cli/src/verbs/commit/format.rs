@@ -10,7 +10,7 @@ use crate::verbs::print;
 
 const COLUMNS: [&str; 5] = ["index", "write", "name", "revision", "result"];
 
-/// Formats the result of each write, and the revisions that the commit took.
+/// Formats the result of each write, and the range of room revisions that the commit created.
 pub fn result(output: Output, writes: &[v1::CommitWrite], response: &v1::CommitResponse) -> Result<String> {
     let v1::CommitResponse { first_revision, revision, results } = response;
     let results = writes.iter().zip(results);
@@ -46,8 +46,8 @@ fn write_result_to_json(write: &v1::CommitWrite, result: &v1::WriteResult) -> Va
     fields
 }
 
-/// Describes the details that are specific to the kind of write: the sum of an add, the result of a delete, or the
-/// first item of a send. Returns `None` for other writes.
+/// Describes the result of one write: the new value after an add, the existence of the entry before a delete, or the
+/// number of the first item that a send added. Returns `None` for other kinds of write.
 fn summary(result: &v1::WriteResult) -> Option<String> {
     match result {
         v1::WriteResult { sum: Some(sum), .. } => Some(format!("sum {sum}")),

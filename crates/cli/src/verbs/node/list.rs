@@ -32,8 +32,8 @@ pub fn zone(node: &Node) -> Option<&str> {
     Some(node.zone.as_str()).filter(|zone| !zone.is_empty())
 }
 
-/// Returns a host's state in the cluster. A host that is both draining and lost counts as draining, because it gets no
-/// replicas if it returns.
+/// Returns a host's state in the cluster: `up`, `lost`, `draining` or `removed`. A host that is lost while it is being
+/// drained is shown as `draining`, because it would get no replicas even if it came back.
 pub fn membership(table: &ClusterTable, node: &Node) -> &'static str {
     match node.state {
         NodeState::Gone => "removed",

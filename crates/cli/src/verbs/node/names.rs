@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use conclave_cluster::{ClusterTable, Node, NodeState};
 use conclave_types::NodeUuid;
 
-/// Error for a name that does not stand for exactly one node.
+/// Error for a host name on the command line that matches no node, or several nodes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     #[error("the cluster has no host {name:?}: name one of {hosts}")]

@@ -10,7 +10,7 @@ pub(crate) fn id(position: u8) -> NodeUuid {
     NodeUuid([position; 16])
 }
 
-/// Returns the replica with the id `position` on the node at `position`.
+/// Returns a replica on the test node number `position`. The replica's id is also `position`.
 pub(crate) fn replica_on_node(position: u8) -> Replica {
     Replica { replica: ReplicaId(position.into()), node: id(position), store: 1 }
 }
@@ -47,7 +47,7 @@ fn nodes_at<'a>(table: &'a ClusterTable, positions: &[u8]) -> Vec<&'a Node> {
     positions.iter().map(|position| &table.nodes[&id(*position)]).collect()
 }
 
-/// Returns the positions of the nodes that `names` select, or the text of the error.
+/// Returns the test's numbers for the nodes that match `names`, or the error message if the lookup fails.
 fn selected(table: &ClusterTable, action: Action, names: &[&str], if_known: bool) -> Result<Vec<u8>, String> {
     let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
     let nodes = select(table, action, &names, if_known).map_err(|error| error.to_string())?;

@@ -1,7 +1,7 @@
 //! Reads and writes the settings of an identity provider, with the field names of `IdentityProvider`.
 //!
-//! Unknown fields are refused, because a rule with a misspelled `conditions` would match every token. The server checks
-//! the values.
+//! Unknown fields are refused. Otherwise a misspelled `conditions` would be ignored, and its rule would match every
+//! token. The values of the fields are checked by the server, not here.
 
 use anyhow::{Context, Result};
 use conclave_proto::v1;

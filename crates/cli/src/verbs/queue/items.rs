@@ -57,7 +57,8 @@ pub fn items(output: Output, items: &[v1::QueueItem]) -> Result<String> {
     }
 }
 
-/// Formats one item. Table output includes the item's state and whole body, which the table for several items omits.
+/// Formats one queue item. As a table, the output includes the item's state and its whole body. A listing of several
+/// items omits both.
 pub fn item(output: Output, item: &v1::QueueItem) -> Result<String> {
     match output {
         Output::Json => print::document(&queue_item_to_json(item)),

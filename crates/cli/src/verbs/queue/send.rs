@@ -25,7 +25,8 @@ pub async fn run(client: &Client, output: Output, send: SendArgs) -> Result<()> 
             Ok(response) => sent.extend(rows(count, &response)),
             Err(error) if sent.is_empty() => return Err(error.into()),
             Err(error) => {
-                // Earlier calls succeeded. Print the items of those calls first, and then return the error.
+                // This call failed, but earlier calls succeeded. Print the items that those calls sent, and then return
+                // the error.
                 print::records(output, &COLUMNS, &sent)?;
                 return Err(Error::from(error).context(format!("item {} of those given", sent.len() + 1)));
             }

@@ -5,8 +5,9 @@
 //! call ──items remain──► call … ──goal reached, no progress, or queue empty──► end
 //! ```
 //!
-//! The first reply reports how many items the queue holds. The sweep stops after that many items, which is its goal.
-//! Items sent after the first reply do not raise the goal, so a busy sender cannot keep the command running forever.
+//! The first reply reports how many items the queue holds. That number is the sweep's goal: the sweep stops once it has
+//! moved or purged that many items. Items sent after the first reply do not raise the goal, so a busy sender cannot
+//! keep the command running forever.
 
 use std::time::Duration;
 
@@ -107,8 +108,8 @@ struct Step {
     left: u64,
 }
 
-/// Progress of a command that moves or purges items in batches. `goal` is the total number of items after which the
-/// command stops.
+/// Progress of a command that moves or purges queue items in batches. The command stops once it has handled `goal`
+/// items in total.
 #[derive(Debug)]
 struct Sweep {
     goal: u64,
@@ -179,8 +180,8 @@ mod tests {
     #[tokio::test]
     async fn bulk_move_ends_although_new_items_keep_arriving() {
         let (step, asked) = swept(None, 200, 100, 128).await;
-        // The first reply counts the initial 200 items plus the 100 that arrived during the first call. The move stops
-        // after these 300 items, although more have arrived.
+        // The first reply reports 300 items: the initial 200, plus 100 that arrived during the first call. The bulk
+        // move stops after these 300, although more items have arrived since.
         assert_eq!((step.done, asked), (300, vec![128, 128, 44]));
     }
 

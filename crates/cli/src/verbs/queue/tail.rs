@@ -95,7 +95,7 @@ async fn follow(
     Ok(())
 }
 
-/// Extracts the deliveries from one stream element.
+/// Extracts the deliveries from one response of the stream.
 fn deliveries(kind: UpdateKind) -> Result<Vec<v1::Delivery>> {
     let events = match kind {
         UpdateKind::Events(batch) => batch.events().context("the deliveries cannot be read")?,

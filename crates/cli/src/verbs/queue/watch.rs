@@ -109,8 +109,8 @@ mod tests {
         assert_eq!(new_items(&[(1, 0), (2, 0)], ""), (vec![1, 2], String::new()));
         assert_eq!(new_items(&[(2, 0), (3, 0)], ""), (vec![3], String::new()));
         assert_eq!(new_items(&[(1, 1), (2, 0), (3, 0)], ""), (vec![1], String::new()));
-        // Each of the next two polls returns two pages. The second poll lists the new item 6 before the known items,
-        // and item 6 must still be reported.
+        // Each of the next two polls has two pages, and each line below is one page. In the second poll, the new item 6
+        // comes before items that were already reported, and must still be reported as new.
         assert_eq!(new_items(&[(2, 0), (3, 0), (4, 0)], "b"), (vec![4], "b".to_owned()));
         assert_eq!(new_items(&[(5, 0)], ""), (vec![5], String::new()));
         assert_eq!(new_items(&[(6, 0), (2, 0), (3, 0)], "b"), (vec![6], "b".to_owned()));

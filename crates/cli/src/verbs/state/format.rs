@@ -57,8 +57,8 @@ pub fn listing(output: Output, listing: &Listing) -> Result<String> {
     Ok(print::table(&columns, &entries.iter().map(row).collect::<Vec<_>>()))
 }
 
-/// Formats the response to a write, given as `fields`. With `--previous`, also shows the entry as it was before the
-/// write.
+/// Formats the response to a write of a state entry. `fields` holds the response's fields. With `--previous`, also
+/// shows the entry as it was before the write.
 pub fn write_result(
     output: Output,
     mut fields: Vec<(&str, Value)>,

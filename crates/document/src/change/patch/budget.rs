@@ -1,7 +1,8 @@
 //! Limits the number of bytes that one patch may write.
 //!
-//! Without a limit, a few `copy` operations that each copy the previous copies would exhaust memory. The JSON form of a
-//! value omits text formatting and embeds, so the budget counts their size separately.
+//! Without a limit, a few `copy` operations that each copy the previous copies would exhaust memory. A copy also
+//! includes text formatting and embeds, which the value's JSON form omits. Their size is therefore counted in addition
+//! to the size of the JSON.
 
 use yrs::types::text::YChange;
 use yrs::{Any, Array, GetString, Map, Out, ReadTxn, Text, TextRef, XmlFragment, XmlOut};
@@ -42,8 +43,8 @@ impl Budget {
     fn deduct_size_of_text_formats_and_embeds(&mut self, text: &TextRef, txn: &impl ReadTxn) -> Option<()> {
         let mut strings = 0;
         for piece in text.diff(txn, YChange::identity) {
-            // A copy of the text repeats the formatting attributes for each uniformly formatted range, so count them
-            // for every range.
+            // Copying the text stores the formatting attributes again for each uniformly formatted range, so deduct
+            // their size once per range.
             for (name, format) in piece.attributes.iter().flat_map(|formats| formats.iter()) {
                 self.spend(name.len())?;
                 self.deduct_size_of_value(format)?;
@@ -57,8 +58,9 @@ impl Budget {
                 }
             }
         }
-        // Also count strings that were inserted as embeds. `strings` includes them and `get_string` omits them, so
-        // their size is the difference.
+        // Also count the strings that were inserted as embeds. The byte count `strings` covers both text and embedded
+        // strings, while `get_string` returns only the text. The difference is therefore the size of the embedded
+        // strings.
         self.spend(strings.saturating_sub(text.get_string(txn).len()))
     }
 

@@ -62,8 +62,8 @@ impl Patcher<'_, '_> {
     }
 
     /// Prepares a JSON Patch `test` operation that compares an empty root type with `{}`, `[]` or `""`. Yjs does not
-    /// record whether an empty root type is a map, an array or a text, so this function assumes the kind of `value`. If
-    /// an earlier operation of the patch already fixed the root type's kind, that kind stays.
+    /// record whether an empty root type is a map, an array or a text. This function therefore assumes that the root
+    /// type is of the same kind as `value`, unless an earlier operation of the patch has already determined the kind.
     pub fn assume_kind_of_empty_root_type(&mut self, place: &Place, value: &Value) {
         match place {
             Place::Root(root) if emptied(value).as_ref() == Some(value) && self.is_empty(root) => {
@@ -77,8 +77,8 @@ impl Patcher<'_, '_> {
         matches!(shape_of_root(self.txn, root), Shape::Nothing)
     }
 
-    /// Returns the root type `root`, which is the first segment of a JSON Pointer. `token` is the pointer's second
-    /// segment.
+    /// Returns the root type named `root`, the first segment of a JSON Pointer. If the root type is empty, the
+    /// pointer's second segment, `token`, helps to infer whether it is a map or an array.
     fn root(&mut self, root: &str, token: &str) -> Done<Shape> {
         let shape = shape_of_root(self.txn, root);
         let kind = match (&shape, self.kinds.get(root)) {
@@ -97,8 +97,9 @@ impl Patcher<'_, '_> {
         Ok(shape)
     }
 
-    /// Infers whether an empty root type is a map or an array. A root type that once had content keeps its former kind.
-    /// A root type that was never used is an array if `token`, the next segment of the JSON Pointer, is `0` or `-`.
+    /// Infers whether an empty root type is a map or an array. A root type that once had content keeps the kind that it
+    /// had then. A root type that was never used is an array if `token` is `0` or `-`, and otherwise a map. `token` is
+    /// the segment of the JSON Pointer that follows the root's name.
     fn infer_kind_of_empty_root_type(&self, root: &str, token: &str) -> Done<Value> {
         let is_array = match index(token) {
             None => false,

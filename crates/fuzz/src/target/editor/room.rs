@@ -12,7 +12,7 @@ use prost::Message;
 
 #[derive(Debug, Default)]
 pub struct Room {
-    /// True once the document has been subscribed to.
+    /// True once the code under test has subscribed to the document.
     pub is_open: bool,
     last_sequence: u64,
     acknowledged: u64,
@@ -72,7 +72,7 @@ impl Room {
     }
 
     /// Returns the reply to a request that stores nothing, such as Subscribe. `how` selects which unanswered request
-    /// gets the reply, and whether the request fails. With 0, the oldest request succeeds.
+    /// gets the reply, and whether the request fails. If `how` is 0, the oldest request gets a successful reply.
     pub fn answer_non_durable_request(&mut self, how: usize) -> Option<ServerFrame> {
         let which = how % self.others.len().max(1);
         let (reply_to, asked) = self.others.remove(which)?;

@@ -12,8 +12,9 @@ use crate::faults::{self, Fault};
 use crate::rooms;
 use crate::state::reads;
 
-/// Maximum size of an entry's value that a conflict reports. Errors travel in gRPC trailers, which common clients limit
-/// to 8 KiB, and the value is encoded in base64 twice on the way.
+/// Maximum size of an entry's value that is included in the error for a failed condition. The limit is low because
+/// errors travel in gRPC trailers, which common clients limit to 8 KiB. The value also grows on the way, as it is
+/// encoded in base64 twice.
 const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
 
 /// The path of a condition or write in the request, such as `writes[2].put_entry`.
@@ -21,8 +22,8 @@ const MAX_REPORTED_VALUE_BYTES: usize = 1 << 10;
 pub(super) struct CommitPartPath {
     list: &'static str,
     pub index: usize,
-    /// Name of the condition's or write's `oneof` field that is set, such as `put_entry`; `None` if no known field is
-    /// set.
+    /// Name of the `oneof` field that is set in the condition or write, such as `put_entry`; `None` if no known field
+    /// is set.
     kind: Option<&'static str>,
 }
 
@@ -52,7 +53,8 @@ impl CommitPartPath {
         CommitPartPath { list: "writes", index, kind }
     }
 
-    /// Adds this path to the message and to the metadata `field` of an error, and sets the metadata `index`.
+    /// Makes an error name the condition or write that caused it. Prefixes this path to the error's message and to its
+    /// metadata value `field`, and sets the metadata value `index`.
     pub fn locate(self, mut fault: Fault) -> Fault {
         if faults::ends_session_stream(&fault) {
             return fault;
@@ -70,7 +72,8 @@ impl CommitPartPath {
     }
 }
 
-/// The name of each condition and write of a proposed commit, with the key of its entry if it has one.
+/// For each condition and write of a proposed commit: its path in the request, such as `writes[2]`, and the key of the
+/// state entry that it refers to, if any.
 #[derive(Default)]
 pub(super) struct Parts {
     conditions: Vec<(CommitPartPath, Option<EntryKey>)>,
@@ -103,8 +106,8 @@ impl Parts {
 
 fn condition_error(ctx: &Context, refusal: Refusal) -> Fault {
     let mut fault = refused(refusal);
-    // `refused` names a field of a standalone write request. A commit's condition has no such field, so remove the
-    // name.
+    // The error from `refused` names a field of a single write request, outside a commit. A commit's condition has no
+    // such field, so remove the field name from the error.
     fault.metadata.remove("field");
     match refusal {
         Refusal::RevisionTooOld { kept_after } => Fault::revision_too_old("since_revision", kept_after.0),
@@ -128,7 +131,8 @@ fn fault_for_refused_write(refusal: Refusal) -> Fault {
         Refusal::DeliveryUnknown { index }
         | Refusal::DeliveryStale { index }
         | Refusal::DeliveryAlreadyDone { index } => fault.with("field", format!("deliveries[{index}]")),
-        // Remove `field` from these errors, because it names a limit of the room and not a field of the write.
+        // Remove the metadata key `field` from these errors. Here its value is the name of a limit of the room, and not
+        // the name of a field of the write.
         Refusal::TooManyEntries { .. } | Refusal::StateTooLarge { .. } => {
             fault.metadata.remove("field");
             fault

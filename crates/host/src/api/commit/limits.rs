@@ -30,7 +30,8 @@ pub(super) fn check(request: &v1::CommitRequest) -> Result<(), Fault> {
     check_total_within_limit("writes", "nacked deliveries", MAX_COMMIT_NACKS, 0, writes.iter().map(nacked_deliveries))
 }
 
-/// Checks that `start` plus the `amounts` of the elements of `field` is at most `limit`.
+/// Checks that `start` plus the sum of `amounts` is at most `limit`. `amounts` has one number for each element of the
+/// request's list `field`.
 fn check_total_within_limit(
     field: &str,
     unit: &str,
@@ -48,8 +49,9 @@ fn check_total_within_limit(
     Err(Fault { message, ..Fault::too_large(field, limit, actual) }.with("index", index))
 }
 
-/// Returns the number of records that a write touches, capped at `MAX_BATCH_ITEMS`. The cap lets a write with too many
-/// items fail its own validation, whose error names the list that is too long.
+/// Returns the number of records that one write of a commit touches, capped at `MAX_BATCH_ITEMS`. Thanks to the cap, a
+/// write with too many items is refused by its own validation and not by the commit's limit on records. That gives a
+/// better error, which names the list that is too long.
 fn records(write: &v1::CommitWrite) -> usize {
     let count = match &write.kind {
         Some(Kind::SendItems(send)) => send.items.len(),

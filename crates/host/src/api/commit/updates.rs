@@ -1,10 +1,11 @@
-//! Checks the document updates of a commit, after all its other parts.
+//! Checks the document updates of a commit. This check runs after the commit's conditions and other writes have been
+//! checked.
 //!
 //! For each document, the leader keeps a state vector that includes the updates in flight. The leader checks editors'
-//! updates against that vector. If the vector includes an update whose commit is then refused, the vector is wrong
-//! until the refusal arrives. So the leader first tries the commit's other parts on a snapshot, and adds the commit's
-//! updates to the vector only if that trial succeeds. If the trial fails, the leader checks no update against the
-//! vector until the commit is answered. The leader proposes the commit either way.
+//! updates against that vector. If a commit is refused after its updates were added, the vector is wrong until the
+//! leader learns of the refusal. So the leader first tries the commit's conditions and other writes on a snapshot, and
+//! adds the updates to the vector only if that trial succeeds. If the trial fails, the leader still proposes the
+//! commit, but stops using the vector until the commit's outcome is known.
 
 use conclave_room::operation::Commit;
 use conclave_room::{Command, Origin, Outcome, Stamp, read};
@@ -15,8 +16,8 @@ use crate::documents::{InFlightUpdate, Outlook, PushRequest};
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Checks each document update, and inserts its operation into the writes of `commit`, at the index that its `CommitPartPath`
-/// holds.
+/// Checks each document update of a commit, and inserts the update into the list of writes in `commit`. The update's
+/// `CommitPartPath` gives its index in that list.
 pub(super) async fn admit(
     ctx: &Context,
     request_id: &str,
@@ -32,9 +33,9 @@ pub(super) async fn admit(
         if !is_retry && commit_succeeds_in_dry_run(ctx, commit)? { Outlook::LikelyApplied } else { Outlook::Doubtful };
     for (name, mut update) in updates {
         if is_retry {
-            // The first attempt may have created a document that has since been deleted. The retry would then look like
-            // an upload of that deleted document, and be refused. Setting `create` avoids the refusal, so that the
-            // retry gets the original response.
+            // The commit's first attempt may have created a document that has since been deleted. The leader would
+            // refuse the retry, because its update looks like an old copy of a deleted document. Setting `create` skips
+            // that check, so that the retry gets the original response.
             update.create = update.create.or(Some(true));
         }
         let admitted = ctx.leading.documents.admit_in_commit(&ctx.shard, update, outlook).await;
@@ -56,7 +57,8 @@ fn is_retry(ctx: &Context, request_id: &str) -> Result<bool, Fault> {
     }
 }
 
-/// Applies the commit to a snapshot and discards the changes. Returns true if the commit was not refused.
+/// Applies the commit to a snapshot of the shard's state, and discards the changes. Returns true if the commit was not
+/// refused.
 fn commit_succeeds_in_dry_run(ctx: &Context, commit: &Commit) -> Result<bool, Fault> {
     if commit.conditions.is_empty() && commit.writes.is_empty() {
         return Ok(true);

@@ -45,7 +45,8 @@ macro_rules! frames {
 
 conclave_proto::for_each_frame!(frames);
 
-/// Validates a frame's request in the same way as a unary call, and wraps its response into a frame's body.
+/// Validates the request in a session frame in the same way as a unary call. Arranges for the response to be returned
+/// as the body of a reply frame.
 async fn admit_request<R: Handler + Framed>(ctx: &Context, request: R) -> Result<Admitted<Body>, Fault> {
     let (room_name, target) = handler::resolve(&ctx.claims, &request)?;
     ctx.check_is_same_room(&room_name)?;
@@ -64,7 +65,8 @@ impl Session {
     /// Validates a frame's request. An error becomes the frame's reply and does not end the stream.
     pub(super) async fn admit(&mut self, sequence: Sequence, body: Asked) -> Result<Admitted<Body>, Fault> {
         self.ctx.frame = Some(Frame { session: self.at.session, sequence, is_repeated: sequence <= self.at.sent });
-        // A frame has no gRPC headers of its own, so take the trace context from the headers of the first queue item.
+        // A frame has no gRPC headers of its own. For a send, take the trace context from the headers of its first
+        // queue item instead.
         let span = match &body {
             Asked::SendItems(request) => {
                 request.items.first().map(|item| trace::host_call_span(SEND_ITEMS, &item.headers))
@@ -90,7 +92,8 @@ impl Session {
                 let (room_name, queue) = QueueName::parse(&String::from_utf8_lossy(&parent))?;
                 self.ctx.check_is_same_room(&room_name)?;
                 handler::authorize(&self.ctx, &v1::SendItemsRequest::METHOD, &queue)?;
-                // Copy the name, because `parent` points into a buffer shared with many other requests.
+                // Copy the queue name before caching it. `parent` points into a buffer that many requests share, and
+                // caching `parent` itself would keep that whole buffer in memory.
                 self.sent_to = Some((Bytes::copy_from_slice(&parent), queue.clone()));
                 queue
             }
@@ -124,8 +127,8 @@ impl Session {
             },
             SubscribedResource::Queue(_, queue) => {
                 let create = request.create.unwrap_or(true);
-                // The default consumer name contains the subscription number. A client that resumes its session keeps
-                // its subscription numbers, so the consumer name does not change.
+                // Build the name of a consumer whose client gave none. The name contains the subscription number, which
+                // the client keeps when it resumes its session. The name therefore stays the same after a resume.
                 let unnamed = || {
                     default_consumer_name(
                         &self.ctx.claims.participant,
@@ -142,8 +145,8 @@ impl Session {
         })
     }
 
-    /// Delays the reply to a read until the events of all changes that the read may have seen are published. The
-    /// session can then send those events before the reply. Adds no delay if the session has no subscriptions.
+    /// Delays the reply to a read until the host has published the events for every change that the read may reflect.
+    /// The session can then send those events before the reply. Adds no delay if the session has no subscriptions.
     pub(super) fn read_then_wait_for_events(&self, read: ReadFuture) -> ReadFuture {
         if self.subscriptions.is_empty() {
             return read;

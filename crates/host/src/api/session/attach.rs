@@ -1,8 +1,8 @@
 //! Performs the session handshake, from the Hello frame to the Welcome frame.
 //!
-//! Starting a new session writes nothing to the Raft log. The session's stored record is created by the session's first
-//! write. Resuming a session commits a command before the host sends Welcome. That command fences all older streams of
-//! the session.
+//! Starting a new session writes nothing to the Raft log: the session's record is stored only with its first write. To
+//! resume a session, the host commits a command before it sends Welcome. That command fences the session's older
+//! streams, so that their frames are refused.
 
 use conclave_auth::ResumeToken;
 use conclave_proto::limits::limits;
@@ -60,8 +60,8 @@ pub async fn attach(ctx: &Context, secrets: &Secrets, hello: v1::Hello) -> Resul
     Ok((Attachment { room, session, attachment, sent }, welcome))
 }
 
-/// Resumes a session. If the room does not know the session, starts a new session instead. If the client still waits
-/// for replies (`unanswered`) from such an unknown session, fails, because those replies are lost.
+/// Resumes a session. If the room does not know the session, starts a new session instead. But if the client still
+/// waits for replies from the unknown session (`unanswered`), fails, because those replies are lost.
 async fn resume(
     leading: &LeaderState,
     secrets: &Secrets,

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use crate::faults::Fault;
 
-/// Queue capacity reserved for replies.
+/// Number of places in the queue of outgoing frames that are reserved for replies.
 const REPLIES: usize = 1_024;
 /// Maximum number of queued event frames. Each holds up to 64 KiB, or a single event.
 pub const EVENT_FRAMES: usize = 16;

@@ -83,7 +83,8 @@ impl PendingReplies {
         self.owed.push_back(PendingReply::Known { sequence, result: Some(result) });
     }
 
-    /// Waits for the next answers in frame order; stays pending while the queue is empty. Cancel-safe.
+    /// Waits for the next replies, in the order of their request frames. Stays pending while no frame awaits a reply.
+    /// Cancel-safe.
     pub async fn next(&mut self) -> Result<Answers, ProposalFailure> {
         let (answers, more) = poll_fn(|cx| {
             let Some(first) = self.owed.front_mut() else { return Poll::Pending };

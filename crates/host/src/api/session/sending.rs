@@ -1,4 +1,4 @@
-//! Puts a session's replies and events on its stream.
+//! Sends a session's replies and events to the client, on the session's gRPC stream.
 
 use conclave_proto::methods::revision_of;
 use conclave_proto::v1;
@@ -13,8 +13,8 @@ use crate::events::feed::Element;
 use crate::faults::{self, Fault};
 
 impl Session {
-    /// Sends one batch of events or one marker, if the outgoing queue has space for events. The subscriptions take
-    /// turns.
+    /// Sends one batch of events, or one status marker such as `Live` or `Gap`. Sends nothing if the outgoing queue has
+    /// no space for events. The subscriptions take turns.
     pub(super) async fn send_next_event(&mut self) -> Result<bool, End> {
         if !self.subscriptions.is_pending() {
             return Ok(false);
@@ -25,17 +25,18 @@ impl Session {
         Ok(true)
     }
 
-    /// Sends all events up to `revision` for each subscription that has caught up. A subscription that caught up on the
-    /// session's previous host counts too.
+    /// Sends all events up to `revision` for each subscription that has caught up with the room's stored events. This
+    /// includes a subscription that had caught up before the session moved to this host.
     ///
     /// This function cannot deadlock with the session's other work:
     ///
-    /// - A subscription needs only the shard and its storage, and the events up to a reply's revision are already
-    ///   stored.
-    /// - A subscription may wait for a permit to send a large document. Another subscription of the same session holds
-    ///   that permit, and this function polls both.
+    /// - To produce its events, a subscription needs only the shard and its storage. All events up to `revision` are
+    ///   already stored.
+    /// - A subscription may have to wait for a permit before it sends a large document. Only another subscription of
+    ///   the same session can hold that permit, and this function polls both subscriptions.
     ///
-    /// If a client stops reading, only that client's replies are delayed, and only until its stream ends.
+    /// If a client stops reading, this wait delays that client's replies until its stream ends. Other clients are not
+    /// affected.
     pub(super) async fn send_events_through_revision(&mut self, revision: u64) -> Result<(), End> {
         if self.subscriptions.is_empty() || revision == 0 {
             return Ok(());
@@ -48,8 +49,8 @@ impl Session {
             if !self.subscriptions.is_behind(revision) {
                 return Ok(());
             }
-            // A subscription has not yet loaded its events up to `revision`. That subscription is still opening, is
-            // reading a document, or waits until another document has been sent.
+            // At least one subscription has not yet loaded its events up to `revision`. It is still opening, is reading
+            // its document, or waits for its turn while another document is sent.
             match self.subscriptions.next() {
                 Some((number, next)) => {
                     let place = self.place().await?;
@@ -60,8 +61,8 @@ impl Session {
         }
     }
 
-    /// Waits until a subscription may have new events, or until a resumed subscription has finished opening or has
-    /// failed.
+    /// Waits until a subscription may have new events. Also returns when the reopening of a subscription after a
+    /// failover has succeeded or failed.
     async fn wait_for_feeds(&mut self) -> Result<(), End> {
         let (reopening, wake, outbound) = (&mut self.reopening, &self.subscriptions.wake, &self.outbound);
         let fed = async {
@@ -75,8 +76,8 @@ impl Session {
         match self.termination.unless_terminated(fed).await?? {
             Some(opened) => self.reopened(opened).await,
             None => {
-                // Record the notification, so that all subscriptions are polled again later. The notification may have
-                // come from a subscription that the caller is not waiting for.
+                // All subscriptions share one wake-up signal, so the wake-up may be for a subscription that the caller
+                // is not waiting for. Record the wake-up, so that all subscriptions are polled again later.
                 self.subscriptions.woken();
                 Ok(())
             }
@@ -95,8 +96,8 @@ impl Session {
         }
     }
 
-    /// Tells the client that subscription `number` has ended with an error. Number 0 instead means that the session's
-    /// participant could not rejoin the room after the session resumed.
+    /// Tells the client that subscription `number` has ended with an error. If `number` is 0, the error is not about a
+    /// subscription: the session has resumed, but its participant could not rejoin the room.
     pub(super) async fn send_subscription_end(&mut self, number: u64, fault: Fault) -> Result<(), End> {
         if faults::ends_session_stream(&fault) {
             return Err(fault.into());
@@ -121,8 +122,8 @@ impl Session {
         self.sent(sent).await
     }
 
-    /// Finishes an attempt to queue a frame. If the queue was full, waits for space. A client that does not read blocks
-    /// its session here, but the host can still end the stream.
+    /// Handles the result of an attempt to queue an outgoing frame. If the queue was full, waits for space and queues
+    /// the frame then. If the client does not read, the session blocks here, but the host can still end the stream.
     async fn sent(&mut self, sent: Result<(), SendFailure>) -> Result<(), End> {
         match sent {
             Ok(()) => Ok(()),
@@ -138,8 +139,8 @@ impl Session {
         let place = async {
             tokio::select! {
                 biased;
-                // Stop waiting if the client has disconnected. A permit is released only when the client reads a queued
-                // frame, so the wait would never end.
+                // Stop waiting if the client has disconnected. Otherwise the wait for a permit would never end, because
+                // a permit is released only when the client reads a queued frame.
                 () = outbound.closed() => None,
                 place = outbound.place() => place,
             }

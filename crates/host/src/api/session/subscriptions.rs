@@ -6,9 +6,9 @@
 //! open, or is unsubscribed.
 //!
 //! The host delays a reply until the subscriptions have sent their events up to the reply's revision. A new
-//! subscription delays replies only once it has caught up. A resumed subscription delays replies even while it is still
-//! opening. Events and replies therefore keep their order when the session moves to another host. The client notices
-//! only a pause.
+//! subscription delays replies only once it has sent its past events. A subscription that resumes after a failover
+//! delays replies from the start, even while it is still opening. Events and replies therefore keep their order when
+//! the session moves to another host. The client notices only a pause.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -22,21 +22,22 @@ use crate::events::feed::{DocumentMemoryPermits, Element, ElementBody, Feed};
 use crate::faults::Fault;
 use crate::queues::consume::Deliveries;
 
-/// A subscription's number, paired with its next batch of events or marker, or with the error that ended the
-/// subscription.
+/// A subscription's number and its next output. The output is a batch of events, a `Gap` or `Live` marker, or the error
+/// that ended the subscription.
 pub type Next = (u64, Result<Element, Fault>);
 
 #[derive(Default)]
 pub struct Subscriptions {
     by_number: BTreeMap<u64, Subscription>,
-    /// Notified when a feed may have an element to send.
+    /// Notified when a subscription may have something to send, such as a batch of events.
     pub wake: Arc<Notify>,
     pub turns: DocumentMemoryPermits,
-    /// True if any subscription may have events or a marker to send.
+    /// True if any subscription may have something to send: events, or a `Gap` or `Live` notice.
     pending: bool,
     /// Number of the subscription served last, for round-robin order.
     last: u64,
-    /// Id for the next subscription. A client may reuse a subscription number, but ids are never reused.
+    /// Internal id for the next subscription. Unlike the subscription numbers that the client chooses, these ids are
+    /// never reused.
     next_id: u64,
 }
 
@@ -44,11 +45,13 @@ struct Subscription {
     id: u64,
     /// The source of the subscription's events. `None` while it is being opened.
     feed: Option<Feed>,
-    /// Flow-control credit received while the feed was being opened.
+    /// Flow-control credit that the client granted while `feed` was still being opened.
     credit: u32,
-    /// True if the subscription had already caught up on an earlier stream of the session.
+    /// True if the subscription was carried over from an earlier stream of the session, and so counts as already caught
+    /// up.
     is_resumed: bool,
-    /// Revision up to which events have been taken from the feed for sending.
+    /// Revision up to which the session has taken this subscription's events from `feed`, in order to send them to the
+    /// client.
     cursor: u64,
 }
 
@@ -75,7 +78,8 @@ impl Subscriptions {
         self.add(number, false, 0)
     }
 
-    /// Reserves a number for a resumed subscription whose client has all events up to revision `after`.
+    /// Reserves the subscription number `number` for a resumed subscription. The client already has all events up to
+    /// revision `after`.
     pub fn resume(&mut self, number: u64, after: u64) -> Result<Reserved, Fault> {
         self.add(number, true, after)
     }
@@ -116,7 +120,7 @@ impl Subscriptions {
         wanted
     }
 
-    /// Returns the subscriptions to queues.
+    /// Returns the delivery stream of each subscription to a queue, and drops all other subscriptions.
     pub fn into_deliveries(self) -> Vec<Deliveries> {
         self.by_number.into_values().filter_map(|subscription| subscription.feed?.into_deliveries()).collect()
     }
@@ -137,7 +141,7 @@ impl Subscriptions {
         }
     }
 
-    /// True if a subscription may have events or a marker to send.
+    /// True if a subscription may have something to send: events, or a notice such as `Live` (caught up) or `Gap`.
     pub fn is_pending(&self) -> bool {
         self.pending
     }
@@ -147,21 +151,23 @@ impl Subscriptions {
         self.pending = true;
     }
 
-    /// Returns the next batch of events or marker that any subscription has ready. The subscriptions take turns.
+    /// Returns the next output that any subscription has ready: a batch of events, or a `Gap` or `Live` marker. The
+    /// subscriptions are served in round-robin order.
     pub fn next(&mut self) -> Option<Next> {
         let next = self.poll_matching_subscriptions(|_| true);
         self.pending = next.is_some();
         next
     }
 
-    /// Returns the next event batch or marker that the client must receive before it gets a reply with revision `upto`.
-    /// Only a subscription that has caught up or was resumed can hold back a reply in this way.
+    /// Returns the next thing that a subscription must send before the client gets a reply with revision `upto`: a
+    /// batch of events, or a notice such as `Gap`. Only a subscription that has caught up or was resumed can delay a
+    /// reply in this way.
     pub fn next_element_before_reply(&mut self, upto: u64) -> Option<Next> {
         self.poll_matching_subscriptions(|subscription| subscription.must_send_events_before_reply(upto))
     }
 
     /// True if a reply with revision `upto` must keep waiting, because a subscription is still loading events that may
-    /// come before the reply. Only subscriptions that have caught up or were resumed count.
+    /// have to be sent before it. Only a subscription that has caught up or was resumed can delay a reply.
     pub fn is_behind(&self, upto: u64) -> bool {
         let behind = |subscription: &Subscription| {
             subscription.must_send_events_before_reply(upto) && subscription.feed.as_ref().is_none_or(Feed::is_behind)
@@ -204,7 +210,8 @@ impl Subscription {
     }
 }
 
-/// Converts a subscription's batch of events or marker into a frame body.
+/// Converts one output of a subscription into a frame body. The output is a batch of events, or a `Gap` or `Live`
+/// marker.
 pub fn body(element: ElementBody) -> Body {
     match element {
         ElementBody::Events(batch) => Body::EventBatch(batch),

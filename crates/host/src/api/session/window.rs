@@ -12,7 +12,8 @@ use crate::faults::Fault;
 pub struct Window {
     last: Sequence,
     acknowledged: Sequence,
-    /// Sequence and size of each durable frame accepted on this stream and not yet acknowledged.
+    /// Sequence number and size of each write (durable frame) that was accepted on this stream and whose reply the
+    /// client has not yet acknowledged.
     open: VecDeque<(Sequence, usize)>,
     open_bytes: usize,
 }
@@ -22,7 +23,8 @@ impl Window {
         self.acknowledged
     }
 
-    /// Records a frame's sequence number. Fails, which ends the stream, if the number does not increase.
+    /// Records a frame's sequence number. Fails if the number is not higher than the previous one. That failure ends
+    /// the stream.
     pub fn number(&mut self, sequence: Sequence) -> Result<(), Fault> {
         if sequence <= self.last {
             return Err(Fault::sequence_invalid(sequence.0, self.last.0));

@@ -151,8 +151,8 @@ fn document_at_size_limit_accepts_only_duplicate_updates_and_a_few_deletions() {
     }
     let insertion = UpdateClocks { deletes: true, ..adds(1, 9, 10) };
     assert_eq!(check_update(&mut admitted, &insertion, &tables), Verdict::TooLarge { bytes: MAX_DOCUMENT_BYTES + 40 });
-    // A failed proposal discards the cached state vector. Without the cache, the document at its size limit must
-    // still accept and refuse the same updates.
+    // A failed proposal discards the cached state vector. The document is still at its size limit, and the same updates
+    // as above must be accepted and refused without the cache.
     admitted.failed(10);
     for update in [&deletion, &answer, &adds(1, 0, 9)] {
         assert_eq!(check_update(&mut admitted, update, &tables), Verdict::Propose, "{update:?}");
@@ -193,7 +193,7 @@ enum Step {
     Push {
         update: UpdateClocks,
     },
-    /// The oldest of the proposed but unapplied updates is applied.
+    /// The oldest update that is proposed but not yet applied is applied now.
     Apply,
     /// The most recently proposed update is lost before it is applied.
     Lose,

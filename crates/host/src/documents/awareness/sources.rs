@@ -1,9 +1,9 @@
-//! Stores the latest awareness of each source (a sender, such as one editor window) in each document. This module does
-//! no I/O: the caller passes in the time and publishes the results.
+//! Stores, for each document, the latest Yjs awareness state of each source. A source is a sender, such as one editor
+//! window. This module does no I/O: the caller passes in the time and publishes the results.
 //!
-//! There are limits on the sources per document, on all sources, and on the total bytes. At a limit, the least recently
-//! updated source is evicted. The document's subscribers see the eviction as an expiry. An evicted source is added
-//! again when it next sends awareness.
+//! Three things are limited: the number of sources per document, the total number of sources, and their total bytes. At
+//! a limit, the least recently updated source is evicted. To the document's subscribers, that source's awareness
+//! appears to have expired. An evicted source is added again when it next sends awareness.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -12,7 +12,7 @@ use conclave_types::{DocumentNumber, RoomUid, SessionId, Timestamp};
 
 /// Maximum number of awareness senders per document. The value equals the maximum number of participants in a room.
 pub const MAX_SOURCES_PER_DOCUMENT: usize = 1_000;
-/// Maximum number of awareness sources across all documents of a shard.
+/// Maximum number of awareness senders (sources) across all documents of a shard.
 pub const MAX_SOURCES: usize = 10_000;
 /// Maximum total bytes of stored awareness: 1,000 payloads of maximum size.
 pub const MAX_SHOWN_BYTES: usize = 1_000 * MAX_AWARENESS_BYTES;
@@ -32,7 +32,8 @@ struct Shown<T> {
     bytes: usize,
     session: Option<SessionId>,
     expires: Timestamp,
-    /// Time at which this awareness is next checked for expiry. `expiry_checks` holds the same time.
+    /// Time at which this Yjs awareness state is next checked for expiry. The check is scheduled under this time in
+    /// `expiry_checks`.
     check_at: Timestamp,
 }
 
@@ -40,10 +41,10 @@ struct Shown<T> {
 #[derive(Debug)]
 pub struct Sources<T> {
     documents: HashMap<Document, BTreeMap<u64, Shown<T>>>,
-    /// The documents in which each session has awareness.
+    /// For each session, the documents in which the session has published a Yjs awareness state.
     sessions: HashMap<SessionId, BTreeSet<Document>>,
-    /// Time at which each sender's awareness is next checked for expiry. A newer payload does not postpone the check.
-    /// If the check finds that the awareness was renewed, it schedules another check.
+    /// Time at which each sender's awareness state is next checked for expiry. Renewing the state does not postpone the
+    /// check. Instead, a check that finds a renewed state schedules another check.
     expiry_checks: BTreeSet<(Timestamp, Source)>,
     /// Total bytes of all stored payloads.
     bytes: usize,
@@ -87,8 +88,8 @@ impl<T> Sources<T> {
             }
         }
         while self.expiry_checks.len() > MAX_SOURCES || self.bytes > MAX_SHOWN_BYTES {
-            // Evict the sender whose expiry check is due first. That sender is approximately the least recently updated
-            // one.
+            // Evict the awareness of the sender whose expiry check is due first. This is roughly the sender that has
+            // gone longest without an update.
             let oldest = self.expiry_checks.iter().map(|(_, other)| *other).find(|other| *other != source);
             let Some(hidden) = oldest.and_then(|oldest| self.hide(oldest)) else { break };
             gone.push(hidden);
@@ -96,7 +97,8 @@ impl<T> Sources<T> {
         gone
     }
 
-    /// Removes a sender of awareness. Returns the sender's latest awareness, if one was stored.
+    /// Removes the stored awareness of one sender, such as an editor window. Returns the sender and its awareness, or
+    /// `None` if nothing was stored.
     pub fn hide(&mut self, source: Source) -> Option<(Source, T)> {
         let of_document = self.documents.get_mut(&source.document)?;
         let Shown { value, bytes, session, check_at, .. } = of_document.remove(&source.number)?;
@@ -116,8 +118,8 @@ impl<T> Sources<T> {
         Some((source, value))
     }
 
-    /// Removes a session's awareness from all documents. `number` is the sender number under which the session's
-    /// awareness is stored.
+    /// Removes a session's awareness from all documents. `number` identifies the session as a sender: it is the
+    /// `number` in the session's `Source` keys.
     pub fn remove_session_awareness(&mut self, session: SessionId, number: u64) -> Vec<(Source, T)> {
         let documents = self.sessions.get(&session).cloned().unwrap_or_default();
         documents.into_iter().filter_map(|document| self.hide(Source { document, number })).collect()
@@ -152,13 +154,13 @@ impl<T> Sources<T> {
         None
     }
 
-    /// Returns the earliest time at which a stored awareness may expire. The caller should call [`Sources::remove_one_expired_source`]
-    /// at that time.
+    /// Returns the earliest time at which a stored awareness state may expire. The caller should call
+    /// [`Sources::remove_one_expired_source`] at that time.
     pub fn next(&self) -> Option<Timestamp> {
         self.expiry_checks.first().map(|(check_at, _)| *check_at)
     }
 
-    /// Returns a document's unexpired awareness, ordered by source.
+    /// Returns the unexpired awareness states of a document, ordered by their senders' ids.
     pub fn shown(&self, now: Timestamp, document: Document) -> impl Iterator<Item = &T> {
         let shown = self.documents.get(&document).into_iter().flat_map(BTreeMap::values);
         shown.filter(move |shown| shown.expires > now).map(|shown| &shown.value)

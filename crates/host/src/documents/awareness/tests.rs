@@ -32,7 +32,7 @@ impl Viewed {
         self.awareness.show(&self.hub, source, path, &participant, session, payload.into())
     }
 
-    /// Returns the source and payload of each event that the viewer received.
+    /// Returns the source id and the payload of each awareness event that the test's listener, `viewer`, received.
     fn received(&mut self) -> Vec<(u64, String)> {
         let mut taken = Vec::new();
         while self.viewer.take(1 << 20, |_| true, &mut taken) != Taken::Nothing {}

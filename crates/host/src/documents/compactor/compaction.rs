@@ -18,7 +18,8 @@ use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
 /// A document is compacted once its uncompacted updates exceed both this size and half the size of its compacted state.
-/// The second condition means that a large document is rewritten only when a third of its bytes are new.
+/// Because of the second condition, a large document is rewritten only when uncompacted updates make up a third of its
+/// total size.
 const TAIL_BYTES: u64 = 64 << 10;
 /// A document is compacted once it has more than this number of uncompacted updates, however small they are. A reader
 /// must merge each uncompacted update separately.
@@ -44,9 +45,9 @@ pub enum CompactError {
     Write(LocalWriteError),
 }
 
-/// Returns the document's update count if the document needs compaction. A document near its size limit needs
-/// compaction after every update. Compaction frees the space of deleted content, so that the document can accept
-/// further updates.
+/// Returns the document's number of updates if the document needs compaction, and `None` otherwise. A document near its
+/// size limit needs compaction after every update, because compaction frees the space of deleted content for further
+/// updates.
 pub fn due(shard: &Shard, (room, document): DocumentKey) -> Result<Option<u64>, conclave_room::TableError> {
     let (tables, group) = (shard.tables(), shard.group_id());
     let Some(view) = read::document_by_number(&tables, group, room, document)? else { return Ok(None) };
@@ -93,7 +94,8 @@ pub async fn compact(shard: &Arc<Shard>, (room, document): DocumentKey) -> Resul
 }
 
 struct Merged {
-    /// Metadata of the document's compacted state at the time the merge started.
+    /// Metadata of the document's previous compaction, as read when this merge started. `None` if the document was
+    /// never compacted.
     from: Option<DocumentCompactionState>,
     base: Bytes,
     /// Revision of the last update that the new compacted state includes.

@@ -9,12 +9,12 @@ use conclave_storage::{EngineError, Family};
 use crate::shard::Shard;
 use crate::shard::tables::EngineTables;
 
-/// Maximum number of documents that one step scans, and of keys that it removes. Log entries cannot be applied during a
-/// step, which takes less than a millisecond.
+/// Limit for one step of the cleanup: the step scans at most this many documents, and removes at most this many keys. A
+/// step blocks the applying of log entries, but takes less than a millisecond.
 const STEP: usize = 64;
 
-/// Scans all documents of the shard once and removes leftover data. If the scan is cancelled, the next scan does the
-/// remaining work.
+/// Scans all documents of the shard once, and removes the data that this replica still stores for deleted documents. If
+/// the scan is cancelled, the next scan does the remaining work.
 pub async fn sweep(shard: &Arc<Shard>) -> Result<(), LocalWriteError> {
     let mut after: Option<SweepCursor> = None;
     loop {

@@ -29,12 +29,13 @@ enum Item {
 
 #[derive(Debug, Default)]
 pub struct Backlog {
-    /// Each item with the last revision of its commit, or with 0 if the item is not part of a commit.
+    /// The buffered events, updates and gaps. Each comes with the last revision of its commit, or with 0 if it is not
+    /// part of a commit.
     items: VecDeque<(Item, Revision)>,
     /// Total bytes of the buffered events.
     bytes: usize,
-    /// A large update is sent in parts. This is the number of parts of the first buffered update that were already
-    /// handed out for sending.
+    /// Number of parts of the first buffered update that were already handed out for sending. Only a large update is
+    /// sent in several parts.
     parts: u32,
     /// The buffer accepts events up to this revision even if it is full, because they complete a commit.
     accepts_upto: Revision,
@@ -48,7 +49,8 @@ impl Item {
         }
     }
 
-    /// True for a gap and for a document's compacted state. Both stand for changes that are no longer stored one by one.
+    /// True if this item reports a gap in the events, or holds a document's compacted state. Both stand in for changes
+    /// that are no longer stored individually.
     fn is_gap_or_compacted_state(&self) -> bool {
         matches!(self, Item::Gap(..) | Item::Update(Update { state: true, .. }))
     }
@@ -79,8 +81,8 @@ impl Backlog {
 
     fn push(&mut self, item: Item) {
         if let Item::Update(Update { state: true, .. }) = item {
-            // Stop accepting events beyond the buffer's limit, even to complete a commit. A document's compacted state
-            // can be large, so the buffer must not collect several of them.
+            // The item holds a document's whole compacted state, which can be large. From now on, enforce the buffer's
+            // size limit even in the middle of a commit, so that the buffer does not collect several such states.
             self.accepts_upto = Revision(0);
         }
         self.bytes += item.bytes();
@@ -96,7 +98,8 @@ impl Backlog {
         Ok(())
     }
 
-    /// Looks up the commit of each buffered event. Call this once the buffer is filled.
+    /// Records for each buffered event the multi-write commit that produced it, if any. Call this after filling the
+    /// buffer.
     pub fn find_commits(&mut self, commits: &mut CommitLookup<'_>) -> Result<(), Fault> {
         for (item, commit_revision) in self.items.iter_mut().filter(|(item, _)| !item.is_gap_or_compacted_state()) {
             *commit_revision = commits.commit_revision(item.revision())?;
@@ -108,7 +111,8 @@ impl Backlog {
         self.items.is_empty()
     }
 
-    /// True if the event at revision `next` should wait, because enough events are buffered to fill one batch.
+    /// True if the buffer cannot take the event at revision `next` yet, because it already holds enough events for one
+    /// batch.
     pub fn is_too_full_for_event(&self, next: Revision) -> bool {
         next > self.accepts_upto && (self.bytes >= ELEMENT_BYTES || self.items.len() >= ELEMENT_EVENTS)
     }
@@ -135,8 +139,8 @@ impl Backlog {
                     update.events().into_iter().for_each(|part| batch.push(&part.with_commit_revision(commit.0)));
                 }
                 Item::Update(update) if update.bytes.len() > PART_BYTES => {
-                    // The batch is empty here: an update that is split into parts is too large to share a batch with
-                    // earlier events.
+                    // The batch is still empty at this point. An update that must be split into parts is so large that
+                    // it never fits into a batch that already holds events.
                     batch.push(&update.part(self.parts));
                     self.parts += 1;
                     if self.parts as usize * PART_BYTES < update.bytes.len() {

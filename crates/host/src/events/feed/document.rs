@@ -1,4 +1,5 @@
-//! Feed of one document: first the content that the subscriber is missing, then live updates and awareness.
+//! Produces the events for a subscriber of one document: first the content that the subscriber is missing, then live
+//! updates and awareness.
 //!
 //! ```text
 //!           a permit is free      the shard has read it        all was sent
@@ -7,8 +8,9 @@
 //!     └───────────────── unread events were evicted ──────────────────────┘
 //! ```
 //!
-//! The first sync starts from the subscriber's state vector or revision. A subscriber that falls behind syncs again
-//! from its last revision. It then receives the current awareness again, and a gap marker if awareness events were
+//! The feed first sends the content that is missing from the subscriber's state vector, or that follows the revision
+//! that the subscriber named. If the subscriber falls behind, the feed reads the updates after the subscriber's last
+//! revision from storage. The feed then sends the current awareness again, and a `Gap` notice if awareness events were
 //! dropped.
 
 use std::collections::VecDeque;
@@ -42,10 +44,11 @@ pub struct DocumentFeed {
     turns: DocumentMemoryPermits,
     /// The document's path at the last read from storage.
     path: DocumentPath,
-    /// The state vector or revision that the subscriber gave when it subscribed. Used until the subscriber has been
-    /// sent everything that it was missing.
+    /// The state vector or revision with which the subscriber said what it already has. Used only until the initial
+    /// sync has sent the subscriber everything else.
     first: ContentKnownToClient,
-    /// Position up to which the subscriber has the document's updates. Valid only after the first sync has been sent.
+    /// Position up to which the subscriber has the document's updates. Valid only after the subscriber has been sent
+    /// the updates that it lacked when it subscribed.
     cursor: Cursor,
     joined_once: bool,
     said_live: bool,
@@ -66,15 +69,15 @@ struct Sending {
     backlog: Backlog,
     revision: Revision,
     vector: Bytes,
-    /// True if the subscriber can resume after any of the updates. False if the updates answer a state vector or
-    /// include a compacted state.
+    /// True if the subscriber can resume after any of the updates. False if the updates were selected by the
+    /// subscriber's state vector, or include the document's compacted state.
     is_resumable: bool,
     _turn: DocumentPermit,
 }
 
 impl DocumentFeed {
-    /// Finds or creates the document. The feed subscribes to the document's live events before it reads from storage,
-    /// so that it misses no event published in between.
+    /// Opens a subscription to the document at `path`, and creates the document if `create` is set. Subscribes to the
+    /// document's live events before reading its content from storage, so that no event is missed in between.
     pub async fn open(
         at: FeedContext,
         path: DocumentPath,
@@ -156,7 +159,8 @@ impl DocumentFeed {
         }
     }
 
-    /// Reads the updates that the subscriber is missing: inline for a small document, otherwise in a shard task.
+    /// Reads the updates that the subscriber is missing. A small document is read within this call; a large one is read
+    /// in a background task of the shard.
     fn read(&self) -> oneshot::Receiver<Result<MissingUpdates, Fault>> {
         let have = if self.joined_once { ContentKnownToClient::After(self.cursor.sent()) } else { self.first.clone() };
         let (shard, room, number) = (self.at.shard.clone(), self.at.room, self.number);
@@ -190,8 +194,8 @@ impl DocumentFeed {
         let view = read::document_by_number(&tables, group, self.at.room, self.number).map_err(broken)?;
         self.path = view.ok_or_else(|| self.gone())?.path;
         // Decide whether to send back the updates that the subscriber's own session pushed. A subscriber that resumes
-        // from a revision still has its own updates. A subscriber that sends a state vector may have lost its own
-        // updates, so the feed includes them.
+        // from a revision still has those updates, so they are left out. A subscriber that starts from a state vector
+        // may have lost them, so they are included.
         let by_vector = !self.joined_once && matches!(self.first, ContentKnownToClient::Vector(_));
         let is_resumable = !by_vector && updates.iter().all(|update| !update.state);
         let mut backlog = Backlog::default();
@@ -211,9 +215,9 @@ impl DocumentFeed {
         Ok(Phase::Sending(Sending { backlog, revision, vector, is_resumable, _turn: turn }))
     }
 
-    /// Returns the next batch of the updates that were read from storage. If the updates answer a state vector or
-    /// include a compacted state, the subscriber cannot resume between them. Only the last batch then advances the
-    /// subscriber's cursor.
+    /// Returns the next batch of the updates that were read from storage. The subscriber cannot resume between updates
+    /// that were selected by its state vector, or that include the document's compacted state. For such updates, only
+    /// the last batch advances the revision from which the subscriber would resume.
     fn send(&mut self, mut sending: Sending) -> (Phase, Option<Element>) {
         let next = sending.backlog.next();
         let (phase, sent) = match sending.backlog.revision_before_first_buffered_event() {
@@ -257,8 +261,8 @@ impl DocumentFeed {
             match self.listening.take(ELEMENT_BYTES, |_| true, &mut taken) {
                 Taken::Nothing => return Ok(Followed::Nothing),
                 Taken::Ended => return Err(self.ended()),
-                // The in-memory buffer evicted events before this feed read them. The feed reads the missed updates
-                // from storage. Missed awareness events are lost, because awareness is not stored.
+                // The in-memory buffer evicted events before they were read for this subscriber. The missed updates
+                // will be read from storage. Missed awareness events are lost, because awareness is not stored.
                 Taken::Behind { dropped } => {
                     let gap = (dropped > 0).then(|| Element::dropped(self.cursor.sent(), dropped));
                     return Ok(Followed::Behind(gap));
@@ -289,8 +293,10 @@ impl DocumentFeed {
 /// Refuses a subscriber that holds a copy of a document that was deleted or renamed away from this path. The refusal
 /// prevents two mistakes:
 ///
-/// - A reconnecting editor would recreate the deleted document, or put the old text into a new document at the path.
-/// - A resuming client would merge the updates of a new document into its copy of the old document.
+/// - A reconnecting editor would recreate the deleted document, or put the old text into a new document that now has
+///   the same path.
+/// - A client that resumes its subscription would merge the updates of a new document into its copy of the old
+///   document.
 async fn refuse_copy_of_deleted_or_renamed_document(
     at: &FeedContext,
     path: &DocumentPath,
@@ -300,8 +306,8 @@ async fn refuse_copy_of_deleted_or_renamed_document(
     if !has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
         return Ok(());
     }
-    // Confirm leadership and check again before refusing. A deposed leader may have outdated state. A wrong refusal
-    // would make the editor discard its copy of the document.
+    // Before refusing the subscription, confirm leadership and check again, because a deposed leader may have outdated
+    // state. A wrong refusal would make the editor discard its copy of the document.
     at.shard.read_barrier().await?;
     if has_copy_of_deleted_or_renamed_document(at, path, vector, after)? {
         Err(Fault::copy_of_deleted_document(path.as_str()))
@@ -310,8 +316,8 @@ async fn refuse_copy_of_deleted_or_renamed_document(
     }
 }
 
-/// True if the subscriber's state vector or revision shows that it holds a copy of a document that was deleted or
-/// renamed from this path.
+/// True if the subscriber's copy belongs to an earlier document at this path, which has since been deleted or renamed.
+/// The subscriber's state vector or its revision `after` reveals such a copy.
 fn has_copy_of_deleted_or_renamed_document(
     at: &FeedContext,
     path: &DocumentPath,
@@ -331,7 +337,7 @@ fn has_copy_of_deleted_or_renamed_document(
 enum Followed {
     Nothing,
     Element(Element),
-    /// The in-memory buffer evicted events before this feed read them. If the evicted events included awareness, the
-    /// variant holds a gap marker for the subscriber.
+    /// The in-memory buffer evicted events before this feed read them. If awareness updates were among them, the
+    /// variant holds a `Gap` marker that tells the subscriber of the loss.
     Behind(Option<Element>),
 }

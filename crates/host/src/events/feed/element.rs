@@ -11,14 +11,15 @@ use crate::events::hub::PublishedEvent;
 
 /// Maximum bytes of events in one batch that a feed returns, unless a single event or one commit needs more.
 pub const ELEMENT_BYTES: usize = 64 << 10;
-/// Maximum number of events that a feed reads from storage for one batch.
+/// Maximum number of events that a subscription reads from storage for one batch.
 pub const ELEMENT_EVENTS: usize = 256;
 
-/// One unit that a feed sends to its subscriber: a batch of events or a marker.
+/// One message of a subscription: a batch of events, a `Gap` (events were missed) or a `Live` (the subscriber has
+/// caught up).
 #[derive(Debug)]
 pub struct Element {
-    /// Revision from which the subscriber can resume after it receives this element. The subscriber has all events up
-    /// to this revision. 0 if the feed cannot name a revision yet.
+    /// Revision from which the subscriber can resume after it has received this batch of events or this marker. The
+    /// subscriber then has all events up to this revision. 0 if no such revision is known yet.
     pub revision: u64,
     pub body: ElementBody,
 }
@@ -51,7 +52,7 @@ impl Element {
     }
 }
 
-/// A feed's position in the room's history.
+/// The revisions up to which a subscriber's event stream (its feed) has sent and read the room's events.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Cursor {
     sent: Revision,
@@ -71,8 +72,8 @@ impl Cursor {
         self.sent
     }
 
-    /// Builds a batch from live events and advances the cursor. Skips events that were already read from storage. If
-    /// `taken` contains one event of a revision or a commit, `taken` must contain all its events.
+    /// Builds a batch from the live events `taken`, and advances the cursor. Skips events that were already read from
+    /// storage. `taken` must contain either all or none of the events of any one revision or commit.
     pub(super) fn batch(&mut self, taken: &[Arc<PublishedEvent>]) -> EventBatch {
         let mut batch = EventBatch::default();
         let fresh = |event: &&Arc<PublishedEvent>| event.revision == Revision(0) || event.revision > self.stored;

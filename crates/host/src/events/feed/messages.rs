@@ -85,8 +85,8 @@ impl MessagesFeed {
             batch.push(&encoded(message).with_commit_revision(commits.commit_revision(message.revision)?.0));
         }
         match batch.is_empty() {
-            // All messages in this read came from the subscriber's own session, so none is sent. Storage may hold more
-            // messages.
+            // Every message just read was posted by the subscriber's own session, so none is sent. Return an empty
+            // batch instead of `None`, because storage may hold more messages.
             true if !stored.is_empty() => self.empty_batch_with_revision(sent),
             true => Ok(None),
             false => Ok(Some(Element::events(sent, batch))),
@@ -114,8 +114,8 @@ impl MessagesFeed {
         Ok((stored, read_to))
     }
 
-    /// Returns a batch without events, which only tells the subscriber the revision that the feed has reached. The
-    /// empty batch lets the feed pause, so that one call does not read an unbounded number of messages.
+    /// Returns a batch without events, which only tells the subscriber the revision that the feed has reached. The feed
+    /// returns such a batch to interrupt a long scan, so that one call does not read an unbounded number of messages.
     fn empty_batch_with_revision(&self, sent: Revision) -> Result<Option<Element>, Fault> {
         Ok(Some(Element::events(sent, EventBatch::default())))
     }

@@ -25,8 +25,8 @@ pub struct FeedContext {
 }
 
 impl FeedContext {
-    /// Checks that the room exists and has reached revision `after`. A deposed leader may not know the newest
-    /// revisions, so the check first confirms leadership with a read barrier.
+    /// Checks that the room exists and has reached revision `after`. First confirms with a read barrier that this
+    /// replica is still the leader, because a deposed leader may not know the newest revisions.
     pub(super) async fn check_room_has_reached_revision(&self, after: Revision) -> Result<(), Fault> {
         self.shard.read_barrier().await?;
         let revision = self.revision()?;

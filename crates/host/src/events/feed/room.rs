@@ -27,7 +27,7 @@ pub struct RoomFeed {
     at: FeedContext,
     topics: Topics,
     listening: ListenerHandle,
-    /// `None` unless the topics include participants.
+    /// Source of the events about participants. `None` if the subscriber did not select that topic.
     presence: Option<PresenceEvents>,
     cursor: Cursor,
     phase: Phase,
@@ -35,7 +35,7 @@ pub struct RoomFeed {
 }
 
 enum Phase {
-    /// Reading the events after the cursor from storage.
+    /// Reading from storage the events that the subscriber has not been sent yet.
     CatchingUp {
         history: Option<Box<History>>,
         backlog: Backlog,
@@ -50,8 +50,8 @@ impl Phase {
 }
 
 impl RoomFeed {
-    /// Opens the feed. The feed subscribes to live events before it reads from storage, so that it misses no event
-    /// published in between.
+    /// Opens the stream of a room's events. Subscribes to live events before reading older ones from storage, so that
+    /// no event published in between is missed.
     pub fn open(at: FeedContext, topics: Topics, after: Revision, wake: Arc<Notify>) -> Self {
         let listening = at.join(Channel::Room, &wake);
         let presence = topics.participants.then(|| PresenceEvents::open(&at, &wake));
@@ -92,9 +92,9 @@ impl RoomFeed {
                 Taken::Behind { .. } => self.phase = Phase::behind(),
                 Taken::Some => {
                     let batch = match self.index_of_first_rename_into_accessible_path(&taken) {
-                        // A rename moved a document to a path that this subscriber may open. The subscriber must get
-                        // the document's content before it gets the rename event. So send only the events before the
-                        // rename now, and then catch up from storage.
+                        // A document was renamed to a path that this subscriber may open. The subscriber must get the
+                        // document's content before it gets the rename event. So send only the events that precede the
+                        // rename. The rest is then read from storage.
                         Some(at) => {
                             self.phase = Phase::behind();
                             self.cursor.batch(&taken[..at])
@@ -109,8 +109,8 @@ impl RoomFeed {
         }
     }
 
-    /// Finds the first rename that moves a document from a path that the subscriber may not open to a path that it may
-    /// open. Returns the index of the first event with the revision of that rename.
+    /// Finds the first rename that gives the subscriber access to a document: the subscriber may open the new path, but
+    /// not the old one. Returns the index in `taken` of the first event that has the same revision as that rename.
     fn index_of_first_rename_into_accessible_path(&self, taken: &[Arc<PublishedEvent>]) -> Option<usize> {
         let may_open = |path| self.at.claims.may_open_document(path);
         let place = taken.iter().position(|event| match &event.about {
@@ -124,8 +124,8 @@ impl RoomFeed {
         taken.iter().position(|event| event.revision == revision)
     }
 
-    /// Returns the next batch of events or marker from storage. Returns `None` if the subscriber has caught up, or if
-    /// this call found no events to send.
+    /// Reads from storage and returns the next batch of events, or a `Gap` notice for events that are no longer stored.
+    /// Returns `None` if the subscriber has caught up, or if this call found no events to send.
     fn catch_up(&mut self) -> Result<Option<Element>, Fault> {
         let Phase::CatchingUp { history, backlog } = &mut self.phase else { return Ok(None) };
         let reading = match history {

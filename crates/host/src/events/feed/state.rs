@@ -10,9 +10,9 @@
 //! The watcher's cursor advances to a snapshot's revision only when the last part of the snapshot is sent. A watcher
 //! that resumes in the middle of a snapshot therefore gets a new snapshot.
 //!
-//! While a snapshot is sent, this reader buffers the new changes of the watched keys. Without the buffer, a busy room
-//! could drop those changes from storage before a long snapshot ends. The watcher would then need one snapshot after
-//! another, and never catch up.
+//! While this reader sends a snapshot, it buffers the new changes of the watched keys. A room stores only its most
+//! recent changes, so a busy room could discard those changes before a long snapshot ends. Without the buffer, the
+//! watcher would then need one snapshot after another, and never catch up.
 
 mod snapshot;
 
@@ -36,11 +36,12 @@ use crate::state::reads;
 
 use snapshot::Snapshot;
 
-/// Number of revisions by which the watcher's cursor may lag while only unwatched keys change. At this lag the watcher
-/// gets an empty batch with a current cursor. With an old cursor, the watcher might need a whole snapshot to resume
-/// after a failover.
+/// Maximum number of revisions by which the watcher's cursor may lag behind the room. The cursor lags while only
+/// unwatched keys change. At this limit, the watcher gets an empty batch that advances its cursor. A watcher with a
+/// much older cursor might need a whole snapshot to resume after a failover.
 const MAX_CURSOR_LAG: u64 = 1_024;
-/// Maximum size of the changes that are buffered during a snapshot. Beyond it, they are read from storage afterwards.
+/// Maximum total size of the changes that are buffered while a snapshot is sent to the watcher. If the changes exceed
+/// this size, they are read from storage after the snapshot instead.
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
 
 pub struct StateFeed {
@@ -54,15 +55,15 @@ pub struct StateFeed {
     reported_cursor: Revision,
     has_sent_live: bool,
     wants_progress: bool,
-    /// True if the feed must send a `Progress` event: a client requested one, or the feed fell behind and may have
-    /// missed a request.
+    /// True if the watcher must be sent a `Progress` event. Either a client requested one, or this watch fell behind
+    /// and may have missed such a request.
     owes_progress: bool,
 }
 
 enum Phase {
     NeedsSnapshot,
-    /// The feed is sending a snapshot, and buffers the changes that follow it. The buffer becomes `None` once it has
-    /// missed a change.
+    /// A snapshot is being sent to the watcher, and the changes made after the snapshot are buffered meanwhile. The
+    /// buffer is replaced by `None` as soon as a change is missing from it.
     Snapshot(Snapshot, Option<Buffer>),
     BufferedChanges(Buffer),
     StoredChanges,
@@ -74,14 +75,14 @@ enum Phase {
 struct Buffer {
     events: VecDeque<Arc<PublishedEvent>>,
     bytes: usize,
-    /// The buffer has all selected changes up to this revision.
+    /// The buffer has all changes of the watched keys up to this revision.
     read_to: Revision,
 }
 
 /// The result of one read from the hub, the leader's in-memory buffer of recent events.
 enum Published {
     Nothing,
-    /// The selected changes, and the highest revision of any event that was read.
+    /// The changes that pass the watcher's filter, and the highest revision that was read, whether or not it passed.
     Changes(Vec<Arc<PublishedEvent>>, Revision),
     /// The in-memory buffer of recent events dropped some events before this feed read them.
     Missed,
@@ -134,8 +135,9 @@ impl StateFeed {
                 },
                 Phase::BufferedChanges(buffer) => {
                     let mut batch = EventBatch::default();
-                    // A full batch still takes the rest of its last commit. The commit's first event moves the cursor
-                    // to the commit's last revision, so the commit's other events are at or below the cursor.
+                    // Never split a commit across batches, even if the batch is full. Taking a commit's first event
+                    // moves the cursor to the commit's last revision. An event at or below the cursor therefore belongs
+                    // to a commit that this batch has begun.
                     while let Some(event) =
                         buffer.events.pop_front_if(|next| batch.len() < ELEMENT_BYTES || next.revision <= self.cursor)
                     {
@@ -178,11 +180,12 @@ impl StateFeed {
         }
     }
 
-    /// Starts sending a snapshot of the watched entries. If the watcher has a cursor, returns a `Gap`, which tells the
-    /// watcher that the changes up to the snapshot are skipped.
+    /// Starts sending a snapshot of the watched entries. If the watcher has already reached some revision (its cursor),
+    /// returns a `Gap`. The `Gap` tells the watcher that it will not get the changes between that revision and the
+    /// snapshot.
     fn begin_snapshot(&mut self) -> Result<Option<Element>, Fault> {
-        // Skip the events published so far, because the snapshot will include their changes. The buffer then collects
-        // all later events without a gap.
+        // Skip the events published so far, because the snapshot will include their changes. All later events are
+        // buffered while the snapshot is sent, so the watcher misses none.
         self.read_hub(Revision(u64::MAX))?;
         let snapshot = Snapshot::begin(&self.at)?;
         let gap = Element::gap(self.cursor, self.cursor, snapshot.revision());
@@ -243,15 +246,16 @@ impl StateFeed {
             Taken::Some => Ok(Published::Changes(events, read_to)),
             Taken::Ended => Err(self.at.room_not_found()),
             Taken::Behind { .. } => {
-                // The missed events may include a `Progress` event, so send a new one if the watcher wants such events.
+                // The watcher fell behind and missed events, possibly including a `Progress` event. Send a new
+                // `Progress` event if the watcher wants such events.
                 self.owes_progress = self.wants_progress;
                 Ok(Published::Missed)
             }
         }
     }
 
-    /// Wraps the batch in a stream element. Returns `None` for an empty batch, unless the watcher's cursor lags by
-    /// `MAX_CURSOR_LAG` revisions or more.
+    /// Wraps the batch in a response for the watcher, or returns `None` if the batch is empty. An empty batch is still
+    /// sent if the last revision reported to the watcher lags by `MAX_CURSOR_LAG` or more.
     fn element_unless_empty_batch(&self, batch: EventBatch) -> Option<Element> {
         let is_cursor_old = self.cursor.0 - self.reported_cursor.0 >= MAX_CURSOR_LAG;
         (is_cursor_old || !batch.is_empty()).then(|| Element::events(self.cursor, batch))
@@ -263,8 +267,9 @@ impl StateFeed {
 pub async fn publish_progress_event(at: &FeedContext) -> Result<Revision, Fault> {
     at.shard.read_barrier().await?;
     let revision = at.revision()?;
-    // A change becomes readable in the store slightly before its event is published. The second read barrier waits
-    // until all changes up to `revision` are published, so watchers get those changes before the `Progress` event.
+    // A change becomes readable in the store slightly before its event is published, so `revision` may include
+    // unpublished changes. This second read barrier waits until they are published. Watchers then get those changes
+    // before the `Progress` event.
     at.shard.read_barrier().await?;
     let marker = PublishedEvent {
         revision,

@@ -45,7 +45,8 @@ pub fn pull(
     pulled.right_stream()
 }
 
-/// Implements `From<Element>` for each streaming response type; all have the same three body variants.
+/// Implements `From<Element>` for each streaming response type. The body of each type has the same three variants:
+/// `EventBatch`, `Gap` and `Live`.
 macro_rules! elements {
     ($($method:ident($request:ident) -> $element:ident in $module:ident;)*) => {$(
         impl From<Element> for v1::$element {

@@ -26,10 +26,12 @@ impl DocumentMemoryPermits {
         self.0.available_permits() > 0
     }
 
-    /// Acquires a permit if one is free. A subscription that gets no permit tries again when the stream next polls it.
+    /// Acquires a permit to hold a document in memory, if one is free. A subscription that gets no permit tries again
+    /// the next time that the client's stream polls it for events.
     ///
-    /// No task has to be woken when a permit is released. A subscription releases its permit only when it returns a
-    /// batch of events, and the stream polls all its subscriptions again after every batch.
+    /// Releasing a permit wakes no task, and does not need to. A subscription releases its permit only when it returns
+    /// a batch of events. After every batch, the stream polls all its subscriptions again, including those that wait
+    /// for a permit.
     pub fn take(&self) -> Option<DocumentPermit> {
         self.0.clone().try_acquire_owned().ok()
     }

@@ -1,24 +1,28 @@
-//! Decides when to wake the listeners of a busy channel, so that each gets a few large batches.
+//! Decides when to wake the listeners of a busy event channel, so that each listener gets a few large batches of events
+//! instead of many small ones.
 //!
-//! A batch costs the host, the gateway and the client far more CPU time than a small event in it. With many listeners,
-//! sending each event at once would therefore leave little time for the writes themselves.
+//! Sending a batch costs the host, the gateway and the client far more CPU time than adding one more small event to a
+//! batch. With many listeners, sending each event immediately in its own batch would therefore leave little CPU time
+//! for the room's writes.
 //!
 //! While a channel is busy, its listeners are woken in *rounds*. A round wakes each listener once, a few at a time, so
-//! that other work on the host can run in between. The more batches the listeners took in one round, the longer the
-//! next round is. Listeners whose filter accepts no event take no batch, so they do not lengthen the next round. Events
-//! are not delayed if the channel is quiet or if only a few listeners want them.
+//! that other work on the host can run in between. A woken listener takes its waiting events as one batch. The more
+//! batches were taken in one round, the longer the next round lasts. A listener whose filter rejects all events takes
+//! no batch, so it does not lengthen the next round. Events are not delayed if the channel is quiet or if only a few
+//! listeners want them.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Time by which the next round of wake-ups gets longer for each batch of events that listeners took in this round.
+/// Extra length of the next round for each batch of events that listeners read in the current round. A round is the
+/// period in which each listener is woken once.
 const TIME_PER_BATCH: Duration = Duration::from_micros(200);
-/// Maximum length of a round, in which each listener of a busy channel is woken once. This is also the longest time
-/// that an event is delayed.
+/// Maximum time in which the host wakes all listeners of a busy event channel once. This is also the longest time that
+/// an event is delayed.
 pub const MAX_ROUND: Duration = Duration::from_millis(20);
-/// Pause between waking one group of listeners and the next. A round, which wakes every listener once, lasts at least
-/// this long.
+/// Pause between waking one group of listeners and waking the next group. Waking all listeners once (a round) takes at
+/// least this long.
 pub const STEP: Duration = Duration::from_millis(2);
 /// Total size of the waiting events at which all listeners are woken at once, instead of a few at a time. Without this
 /// limit, large events could overflow the ring buffer before the last listeners are woken.
@@ -28,8 +32,8 @@ const MAX_WAITING_BYTES: usize = super::RING_BYTES / 8;
 #[derive(Debug, PartialEq, Eq)]
 pub enum Wake {
     AllNow,
-    /// The caller must split the listeners into `steps` groups and wake one group every [`STEP`]. Afterwards it must
-    /// call [`Pacer::round_ended`].
+    /// Wake the listeners gradually. The caller must split them into `steps` groups and wake one group every [`STEP`].
+    /// After the last group, it must call [`Pacer::round_ended`].
     InRound {
         steps: u32,
     },
@@ -40,22 +44,22 @@ pub enum Wake {
 
 #[derive(Debug, Default)]
 pub struct Pacer {
-    /// The last time at which all listeners were woken at once, or at which a round of gradual wake-ups began.
+    /// The last time at which the hub woke all listeners at once, or began to wake them group by group.
     since: Option<Instant>,
-    /// Number of event batches that listeners have read after the time `since`.
+    /// Number of event batches that listeners have read since the instant in the field `since`.
     batches: u32,
-    /// Size of the events that were published after `since`.
+    /// Total size of the events that were published after the time `since`.
     bytes: usize,
     is_in_round: bool,
 }
 
 impl Pacer {
-    /// Records that a listener took at least one event.
+    /// Counts one delivered batch. A batch is one read in which a listener got at least one event.
     pub fn count_delivered_batch(&mut self) {
         self.batches = self.batches.saturating_add(1);
     }
 
-    /// Records that events of this total size were published.
+    /// Records that events with a total size of `bytes` were published. Returns how the caller must wake the listeners.
     pub fn published(&mut self, now: Instant, bytes: usize) -> Wake {
         self.bytes += bytes;
         if self.is_in_round {
@@ -70,7 +74,7 @@ impl Pacer {
         self.begin(now, if is_busy && self.bytes < MAX_WAITING_BYTES { steps } else { 0 })
     }
 
-    /// Records the end of a round, in which each listener is woken once. Returns how to wake the listeners for the
+    /// Records the end of a round (one pass that wakes each listener once). Returns how to wake the listeners for the
     /// events that were published during that round.
     pub fn round_ended(&mut self, now: Instant) -> Wake {
         if self.bytes == 0 {
@@ -96,8 +100,8 @@ mod tests {
 
     const MAX_STEPS: u32 = (MAX_ROUND.as_millis() / STEP.as_millis()) as u32;
 
-    /// Returns a pacer and the time at which it woke its listeners. Since that time, the listeners have taken `batches`
-    /// batches of events.
+    /// Builds a `Pacer` that has woken its listeners once, and has then delivered `batches` batches of events to them.
+    /// Returns the `Pacer` and the time of the wake-up.
     fn pacer_after_waking_listeners(batches: u32) -> (Pacer, Instant) {
         let (mut pacer, now) = (Pacer::default(), Instant::now());
         assert_eq!(pacer.published(now, 100), Wake::AllNow);

@@ -101,8 +101,8 @@ fn slow_listener_counts_only_lost_events_that_were_meant_for_it() {
     // Fill the ring buffer with durable events, which evict all the ephemeral events above. The durable events never
     // count as dropped, because listeners can read them from storage.
     hub.publish(ROOM, Channel::Ephemeral, (1..=RING_EVENTS as u64).map(|n| event(n, None, Audience::All)));
-    // Publish more ephemeral events, which stay in the ring buffer. The slow listeners lose these events anyway,
-    // because a listener that fell behind skips to the end of the ring buffer.
+    // Publish more ephemeral events. They are not evicted, but the slow listeners still lose them: a listener that fell
+    // behind skips all events in the ring buffer.
     say(&|| Audience::All);
     let behind = |listening: &mut ListenerHandle| match revisions(listening) {
         (Taken::Behind { dropped }, _) => dropped as usize / EACH,

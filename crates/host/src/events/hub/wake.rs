@@ -1,4 +1,5 @@
-//! Wakes the listeners of a channel after events were published: either all at once, or a few at a time (a round).
+//! Wakes the listeners of a channel after events were published: either all at once, or a few at a time. One pass that
+//! wakes them a few at a time is called a round.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,8 +15,8 @@ pub(super) fn all(members: &[Arc<Member>]) {
     wake_pending(members);
 }
 
-/// Wakes the listeners that had read all earlier events. Use it only for a channel that never delays wake-ups: there,
-/// listeners with unread events have been woken already.
+/// Wakes only the listeners that had read all earlier events. This assumes that the other listeners have been woken
+/// already, so use it only for a channel that never delays wake-ups.
 pub(super) fn idle(members: &[Arc<Member>]) {
     for member in members {
         if !member.pending.swap(true, Ordering::AcqRel) {
@@ -24,10 +25,12 @@ pub(super) fn idle(members: &[Arc<Member>]) {
     }
 }
 
-/// Makes newly published events of size `bytes` readable, and wakes the listeners when the channel's [`pacer`] says so.
+/// Marks the listeners as having new events to read. The channel's [`pacer`] then decides whether to wake them all at
+/// once or a few at a time. `bytes` is the size of the new events.
 pub(super) fn wake_with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>], bytes: usize) {
-    // Mark the listeners as having pending events before asking the pacer when to wake them. If listeners are already
-    // being woken a few at a time, the pacer starts nothing new, so the running task must see the marks.
+    // Mark the listeners as having pending events before asking the rate limiter (`pacer`) when to wake them. An
+    // earlier task may still be waking the listeners a few at a time. In that case no new task starts, and the earlier
+    // task must see the marks.
     mark_pending(members);
     let decision = state.ring.lock().pacer.published(Instant::now(), bytes);
     match decision {
@@ -37,7 +40,8 @@ pub(super) fn wake_with_pacing(state: &Arc<ChannelState>, members: &[Arc<Member>
     }
 }
 
-/// Wakes the listeners in rounds, until the channel is no longer busy. The first round has `steps` steps.
+/// Wakes the listeners in rounds, until the channel is no longer busy. A round goes through all listeners, waking an
+/// equal share of them in each step and pausing between steps. The first round has `steps` steps.
 async fn wake_in_rounds(state: Arc<ChannelState>, mut steps: u32) {
     loop {
         let (begun, members) = (Instant::now(), state.members.read().clone());

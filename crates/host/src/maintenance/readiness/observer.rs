@@ -44,7 +44,7 @@ fn answer(missing: Option<String>) -> (StatusCode, String) {
     }
 }
 
-/// The sources from which a host determines its readiness.
+/// The sources of information from which a host determines whether it is ready to serve.
 pub struct Observer {
     pub admin: Arc<Admin>,
     /// Records when each peer host last sent a message.
@@ -86,10 +86,12 @@ impl Observer {
         let Admin { node, store, serving, cluster, .. } = &*self.admin;
         let open = serving.shards.read().clone();
         let heard = self.recently_heard_nodes();
-        // An open replica counts only if the cluster table lists the same replica id in this host's current store. If
-        // the cluster table still lists the replica in a store that this host has lost, the replica counts as missing.
+        // The cluster table lists each replica with its id and the number of its store. An open replica counts only if
+        // both match on this host. A replica that is still listed under a store that this host has lost counts as
+        // missing.
         let view = |group: GroupId, listed: Replica, found: Option<&Group>| {
-            // A replica that is still moving here does not count: its group has its full number of voters without it.
+            // Report a replica that is still moving to this host as caught up, so that it does not make the host
+            // unready. Its group has its full number of voters without it.
             if table.moves.running.get(&group).is_some_and(|running| running.to == Some(*node)) {
                 return ((group, listed.replica), Some(ReplicaReadinessFacts::CAUGHT_UP));
             }

@@ -5,11 +5,11 @@ use conclave_telemetry::Figures;
 use conclave_telemetry::metric::LabelValue;
 use conclave_telemetry::metrics::{HOSTS, MOVES_ENDED, MOVES_RUNNING};
 
-/// Adds the numbers of hosts and moves. `nodes` must not include removed nodes.
+/// Adds the host counts and the counts of replica moves to `figures`. `nodes` must not include removed nodes.
 pub fn add_cluster_metrics<'a>(figures: &mut Figures, nodes: impl Iterator<Item = &'a Node>, moves: &Moves) {
     let (mut up, mut draining, mut lost) = (0, 0, 0);
     for node in nodes {
-        // A lost host that an operator drains counts as draining, as in `conclave status`.
+        // A host that is both lost and being drained counts only as draining, as in `conclave status`.
         if node.state == NodeState::Draining {
             draining += 1;
         } else if moves.lost.contains(&node.node) {
@@ -43,7 +43,7 @@ mod tests {
         }
     }
 
-    /// Returns the lines of the metrics page that hold values, sorted.
+    /// Returns the sample lines of the Prometheus metrics page, sorted and without the `#` comment lines.
     fn samples(nodes: &[Node], moves: &Moves) -> Vec<String> {
         let mut figures = Figures::default();
         add_cluster_metrics(&mut figures, nodes.iter(), moves);

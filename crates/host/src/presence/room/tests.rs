@@ -127,8 +127,9 @@ fn attaching_under_a_name_in_use_is_refused() {
         session_attach_request("ada", BOB),
         unary_attach_request("ada", None),
         unary_attach_request("ada", Some(uid(9))),
-        // Even with `replace`, a client cannot take a participant name that was attached with a token of another
-        // identity. This conflict can really occur: tokens with the identities `a` and `a#x` may both attach as `a#x`.
+        // Even with `replace`, a client cannot take over a participant name that is held under another token identity.
+        // Two identities can really compete for one name: tokens with the identities `a` and `a#x` may both attach as
+        // `a#x`.
         AttachRequest { identity: name("eve"), replace: true, ..session_attach_request("ada", BOB) },
     ];
     for attaching in refused {
@@ -252,7 +253,7 @@ fn change_reverted_within_a_batch_is_not_published() {
     let (ada, bob) = (name("ada"), name("bob"));
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
-    // Bob attaches and detaches between two batches, which leaves nothing to publish.
+    // Bob attaches and detaches before the room publishes its next batch of changes, so there is nothing to publish.
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.detach(START, &bob, &bob, None, Some(BOB)).expect("detached");
     // Ada changes an attribute and changes it back, which also leaves nothing to publish.
@@ -275,7 +276,7 @@ fn lease_expiry_is_published_even_if_the_session_reattaches_at_once() {
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     let end = over(START);
-    // The session re-attaches before the expiry is published.
+    // The participant's lease has expired. Its session attaches it again before the room has published the expiry.
     room.attach(end, session_attach_request("ada", ADA), uid(2)).expect("attached anew");
     assert_eq!(
         last_published(&mut room, end),
@@ -293,8 +294,8 @@ fn new_watcher_gets_the_last_published_participants() {
     room.attach(START, session_attach_request("ada", ADA), uid(1)).expect("attached");
     last_published(&mut room, START);
     // Bob attaches and Ada changes an attribute, but neither change is published yet. A new watcher's snapshot must
-    // omit both changes. A change that is undone before the next batch produces no event, so a snapshot that included
-    // the change would stay wrong.
+    // omit both changes. If a change is undone before it is published, no event is sent, so a watcher whose snapshot
+    // had the change would never be corrected.
     room.attach(START, session_attach_request("bob", BOB), uid(2)).expect("attached");
     room.attach(START, with_color_attribute(session_attach_request("ada", ADA), "red"), uid(3)).expect("changed");
     assert_eq!(shown(&room, None), [("ada".into(), 1)]);
@@ -320,9 +321,9 @@ fn new_watcher_sees_its_own_sessions_unpublished_changes() {
     assert!(room.last_published(Some(ADA)).all(|attached| attached.attributes["color"] == "red"));
     room.session_left(START, ADA);
     assert_eq!((shown(&room, Some(ADA)), shown(&room, Some(BOB))), (vec![], vec![("ada".into(), 1)]));
-    // Ada has left, and Bob's session now attaches under the name "ada". The snapshot for Ada's session must be empty.
-    // It must omit Bob, whose attach will arrive as an event. It must omit Ada, because a session gets no event for its
-    // own departure.
+    // Ada has left, and Bob's session now attaches under the name "ada". Neither change is published yet. The
+    // participant list shown to Ada's session must be empty. It must omit Bob, whose attach will arrive as an event. It
+    // must omit Ada, because no event will tell her session of its own departure.
     let bob = AttachRequest { name: name("ada"), ..session_attach_request("bob", BOB) };
     room.attach(START, bob, uid(3)).expect("the name is free");
     assert_eq!(shown(&room, Some(ADA)), []);

@@ -4,9 +4,9 @@
 //! Version 0.1.0 (commit 9601a63) wrote `released-0.1.0.entries` while it applied random commands of all kinds to three
 //! rooms. Each record in the file holds:
 //!
-//! - a four-byte length;
+//! - the length of the log entry, in four bytes;
 //! - the log entry;
-//! - the CRC32C of all key-value pairs of the state after the entry.
+//! - the CRC32C of all key-value pairs that the state machine held after it applied the entry.
 
 use conclave_storage::{EngineView, KeyRange, MemoryEngine};
 

@@ -1,5 +1,5 @@
-//! Holds back a queue's lease and ack commands briefly when a send is about to arrive, so that all three commands share
-//! one log entry.
+//! Briefly delays a queue's lease and ack commands when a client is expected to send an item soon. The lease, the ack
+//! and the send can then share one log entry.
 //!
 //! Consider a queue with one consumer, and a sender that makes one call at a time. Without this delay, each call leads
 //! to two or three small log entries: for the send, the lease and the ack. A small entry costs as many Raft messages
@@ -7,33 +7,35 @@
 //! committed.
 //!
 //! The proposer predicts the time of the next send from the interval between the last two sends. The prediction can
-//! fail, for example if the sender does not send again until the held-back delivery has arrived. The more often the
-//! prediction fails, the fewer entries the proposer holds back.
+//! fail. For example, the sender may wait for the consumer to receive the item, while the proposer is holding back that
+//! item's lease. The more often the prediction fails, the fewer entries the proposer holds back.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Maximum time that a log entry waits for an expected send, as a multiple of the previous entry's latency. `MAX_WAIT`
-/// caps the time. A sender needs about one entry latency to receive its reply and make its next call.
+/// Maximum time for which the leader delays a log entry so that an expected queue send can join it. The time is given
+/// as a multiple of the previous entry's latency, and `MAX_WAIT` caps it. A sender needs about one such latency to
+/// receive its reply and make its next call.
 const WAIT_ENTRIES: u32 = 2;
 const MAX_WAIT: Duration = Duration::from_millis(10);
-/// Upper limit of the backoff counter `penalty`. After a log entry has waited for a send that did not arrive, the next
-/// `penalty / 2` entries are proposed without waiting.
+/// Upper limit of the backoff counter `penalty`. The leader may delay a log entry so that an expected queue send can
+/// join it. If the send does not arrive, the leader proposes the next `penalty / 2` entries without delay.
 const MAX_PENALTY: u32 = 128;
 
-/// Predicts a shard's next send, and decides whether a log entry should wait for that send.
+/// Predicts when a shard's next queue send will arrive. Decides whether to delay a log entry, so that the entry can
+/// include that send.
 #[derive(Default)]
 pub(super) struct Anticipation {
     last_send: Option<Instant>,
     next_send: Option<Instant>,
     longest_wait: Duration,
     waiting_until: Option<Instant>,
-    /// Backoff counter. It rises when the proposer delays a log entry for an expected queue send that does not arrive.
-    /// It falls, more slowly, when the expected send arrives in time.
+    /// Backoff counter for waits that did not pay off. The proposer sometimes delays a log entry because it expects
+    /// another queue send. The counter rises if that send does not arrive, and falls more slowly if it arrives in time.
     penalty: u32,
-    /// Number of upcoming log entries that the proposer will not hold back for an expected send. This is the backoff
-    /// after an expected send did not arrive.
+    /// Number of upcoming log entries to propose at once, without waiting for an expected queue send to join them. The
+    /// proposer backs off in this way after it has waited for a send that did not arrive.
     skipped_waits: u32,
 }
 
@@ -53,8 +55,8 @@ impl Anticipation {
         self.longest_wait = MAX_WAIT.min(took * WAIT_ENTRIES);
     }
 
-    /// Decides whether a log entry that holds only leases and acks should wait for an expected send. Returns the time
-    /// until which to wait, or `None` to propose the entry now.
+    /// Decides whether to delay a log entry that holds only queue leases and acks, so that an expected queue send can
+    /// join it. Returns the time until which to wait, or `None` to propose the entry now.
     pub(super) fn deadline_for_expected_send(&mut self, now: Instant) -> Option<Instant> {
         match self.waiting_until {
             Some(until) if now < until => {}
@@ -70,7 +72,7 @@ impl Anticipation {
         self.waiting_until
     }
 
-    /// True if the predicted time of the next send is less than `longest_wait` away from `now`, in either direction.
+    /// True if the predicted time of the next send is less than `longest_wait` before or after `now`.
     fn is_next_send_expected_soon(&self, now: Instant) -> bool {
         self.next_send.is_some_and(|next| next.max(now) - next.min(now) < self.longest_wait)
     }
@@ -119,8 +121,8 @@ mod tests {
         assert_eq!(anticipation.deadline_for_expected_send(now), Some(now + MAX_WAIT));
     }
 
-    /// Simulates 1,000 evenly spaced sends, each followed by a lease. Returns the number of leases that waited for the
-    /// next send.
+    /// Simulates 1,000 evenly spaced queue sends, each followed by a lease command. Returns the number of lease
+    /// commands that were held back so that they could share a log entry with the next send.
     fn waits(is_in_vain: impl Fn(usize) -> bool) -> usize {
         let (mut anticipation, mut now) = state_after_two_sends(3 * MS, MS);
         let mut waits = 0;

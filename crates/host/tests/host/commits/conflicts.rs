@@ -16,7 +16,8 @@ use crate::documents::{TEXT, replica};
 use crate::state::requests::put_if;
 use crate::state::{read, with_lab, write};
 
-/// Asserts that a commit fails at its second condition and writes nothing. Returns the error's metadata.
+/// Sends a commit whose first condition holds and whose second condition is `condition`. Asserts that the commit fails
+/// at `condition` and writes nothing. Returns the error's metadata.
 async fn assert_commit_fails_at_condition(ada: &Caller, condition: Condition, kind: &str) -> BTreeMap<String, String> {
     let result = ada.commit(commit_if([entry_at("state/result", 0), condition], [put("state/result", "42")])).await;
     assert_eq!(read(ada, "result").await, None);

@@ -22,8 +22,9 @@ fn push_frame(update: Bytes) -> v1::client_frame::Body {
     v1::PushUpdateRequest { name: NOTES.into(), update, ..Default::default() }.into_body()
 }
 
-/// Opens a session and sends two frames without waiting for a reply: a put, and a commit of the `updates` that requires
-/// the entry of that put. The commit's condition therefore does not hold yet when the leader checks the updates.
+/// Opens a session and sends two frames without waiting for a reply. The first puts an entry. The second is a commit
+/// that pushes `updates`, on condition that this entry has been written. The put is not yet applied when the leader
+/// checks the updates, so the condition does not hold at that time.
 async fn send_put_and_dependent_commit(ada: &Caller, updates: impl IntoIterator<Item = Bytes>) -> Stream {
     let session = ada.begin("lab").await.unwrap();
     let condition = entry_at("state/lock", ada.room_revision().await + 1);
@@ -133,8 +134,8 @@ async fn commits_cannot_grow_a_document_beyond_its_size_limit() {
     ada.commit(commit([push(NOTES, fitting)])).await.unwrap();
 }
 
-/// Resumes a session and sends a commit under a sequence number that counts as resent, although the host never saw a
-/// first attempt. Returns the reason with which the host refuses the commit.
+/// Resumes a session and sends a commit that the host treats as resent, because of its sequence number. The host never
+/// saw a first attempt. Returns the reason with which the host refuses the commit.
 async fn resent_commit_error_reason(ada: &Caller, updates: Vec<Bytes>) -> ErrorReason {
     let mut session = ada.begin("lab").await.unwrap();
     session.ask(1, requests::put("lock", "ada").into_body());

@@ -1,4 +1,4 @@
-//! Tests that each stream and subscription sends all its events of one commit in one batch.
+//! Tests that a stream or subscription never splits the events of one commit across several batches.
 
 mod history;
 mod reader;
@@ -29,8 +29,8 @@ async fn check_resuming_after_each_batch(cluster: &Cluster, history: &History, f
     }
 }
 
-/// Checks the event batches of readers that start only after all commits were made. Also checks that a reader can
-/// resume after each batch, on the same leader.
+/// Makes all commits first, then opens a reader for each of `feeds` and checks the event batches that it receives. Also
+/// checks that a reader can resume after each batch, on the same leader.
 async fn check_catching_up(feeds: &[Feed]) {
     let (cluster, ada) = with_lab().await;
     let mut history = History::start_after_creating_document(&ada).await;
@@ -43,8 +43,8 @@ async fn check_catching_up(feeds: &[Feed]) {
     }
 }
 
-/// Checks the event batches that readers of `feeds` receive: first live, as the commits happen, and then when the
-/// readers resume on a new leader.
+/// Checks the event batches that arrive on each kind of stream in `feeds`. The first check is made live, as the commits
+/// happen. The second is made after the streams resume on a new leader.
 async fn check_feeds_live_and_resumed(feeds: &[Feed]) {
     let (mut cluster, ada) = start_cluster_with_lab_room(THREE_HOSTS).await;
     let mut history = History::start_after_creating_document(&ada).await;
@@ -111,8 +111,8 @@ async fn page_of_entry_changes_exceeds_the_page_size_rather_than_splitting_a_com
         let mut pages = Vec::new();
         while pages.is_empty() || !request.page_token.is_empty() {
             let page = ada.state().list_entry_changes(ada.request(request.clone())).await.unwrap().into_inner();
-            // The check needs a cursor for each page, but a page has only a page token. Use the last revision of the
-            // page's last commit as the cursor.
+            // `history.check` needs a resume cursor (a revision) for each page, but a page has only a page token. Use
+            // the revision at which the page's last commit ends.
             let cursor = page.events.last().map_or(0, |last| last.revision.max(last.commit_revision));
             pages.push(Batch { cursor, events: page.events });
             request.page_token = page.next_page_token;
@@ -125,7 +125,8 @@ async fn page_of_entry_changes_exceeds_the_page_size_rather_than_splitting_a_com
 #[tokio::test]
 async fn commits_made_during_a_snapshot_arrive_after_it_and_are_not_split_across_batches() {
     let (cluster, ada) = with_lab().await;
-    // These entries exceed all transport buffers, so the host cannot finish the snapshot until the watcher reads on.
+    // Together, these entries exceed all transport buffers. The host therefore cannot finish sending the snapshot while
+    // the watcher is not reading.
     for number in 0..50 {
         ada.commit(commit([
             put_entry_matching_feed_filter(2 * number, 128 << 10),

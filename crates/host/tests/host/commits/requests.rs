@@ -1,4 +1,5 @@
-//! Builds commits for the room [`LAB`], and their conditions and writes. Each resource name is used as it is given.
+//! Builds commits for the room [`LAB`], and their conditions and writes. The builders pass resource names on unchanged,
+//! without adding the room's prefix.
 
 use bytes::Bytes;
 use conclave_proto::v1;
@@ -89,6 +90,6 @@ pub fn binary_update(client: u64, bytes: usize) -> Bytes {
     // The block is at clock 0, and its parent is the root type `b`.
     update.extend([0, BINARY, 1, 1, b'b']);
     prost::encoding::encode_varint(bytes as u64, &mut update);
-    // The element consists of zeros. One more zero encodes the empty delete set.
+    // The binary content consists of `bytes` zeros. One more zero encodes the update's empty delete set.
     [update, vec![0; bytes + 1]].concat().into()
 }

@@ -9,8 +9,8 @@ use crate::cluster::THREE_HOSTS;
 use crate::documents::{TEXT, replica};
 use crate::state::{read, send_frame, start_cluster_with_lab_room, with_lab, write};
 
-/// Yjs client id of the commits' updates. It must be at least 1,000, because a room ignores lower ids when it checks
-/// whether an update comes from a copy of a deleted document.
+/// Yjs client id of the document updates in the test's commits. A room uses client ids to detect updates from a copy of
+/// a deleted document. It ignores ids below 1,000, so this id must be at least 1,000.
 const WORKER: u64 = 7_000;
 
 /// Returns a commit that can succeed only once: it requires the entry `name` to be absent, and it acks a queue
@@ -59,7 +59,7 @@ async fn repeated_call_gets_its_first_result_although_its_document_was_deleted()
 
     assert_eq!(ada.commit(request.clone()).await.unwrap(), first);
     assert_eq!(refusal(ada.describe(NOTES).await), ErrorReason::DocumentNotFound);
-    // A new commit with the same update is refused, because the update is a copy of the deleted document.
+    // A new commit with the same update is refused, because the update would bring back the deleted document.
     let only_update = v1::CommitRequest { conditions: Vec::new(), writes: request.writes[4..].to_vec(), ..request };
     let result = ada.commit(with_id("another", only_update)).await;
     assert_failed_at(result, ErrorReason::DocumentNotFound, "writes[0].push_update");

@@ -12,7 +12,8 @@ use crate::cluster::Cluster;
 use crate::documents::{TEXT, replica};
 use crate::state::with_lab;
 
-/// The scopes that commits can need, spelled as in the metadata field `needs` of an error.
+/// All scopes that a commit can require. Each is spelled as a missing-scope error reports it in its metadata field
+/// `needs`.
 const SCOPES: [&str; 8] = [
     "rooms.read",
     "queues.send",
@@ -55,8 +56,8 @@ async fn check_commit_needs_scope(
     scope: &str,
     field: &str,
 ) {
-    // Leave out `scope` and any write scope that includes it. The name of such a write scope starts with the name of
-    // the read scope.
+    // Leave out `scope`. If it is a read scope, also leave out the matching write scope, which allows reading too. The
+    // name of that write scope starts with `scope`.
     let others = SCOPES.into_iter().filter(|other| !other.starts_with(scope));
     let before = ada.room_revision().await;
     let denied = caller_with(cluster, ada, others).commit(request.clone()).await;

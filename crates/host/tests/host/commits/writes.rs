@@ -13,8 +13,8 @@ use crate::documents::{TEXT, replica};
 use crate::state::watcher::Watcher;
 use crate::state::{read, send_frame, with_lab, write};
 
-/// Runs a commit that has each kind of condition and each kind of write, and checks its results and effects. `prefix`
-/// precedes each resource name.
+/// Runs a commit that has each kind of condition and each kind of write, and checks its results and effects. Each
+/// resource name in the commit starts with `prefix`.
 async fn check_commit_of_every_kind(
     ada: &Caller,
     prefix: &str,

@@ -27,7 +27,7 @@ impl TableReads for Tables<'_> {
 
 const NUMBER: DocumentNumber = DocumentNumber(1);
 
-/// Reads the stored records of a room's first document directly from each host's storage engine.
+/// Reader of the stored records of a room's first document. It reads directly from each host's storage engine.
 struct Held<'a> {
     cluster: &'a Cluster,
     group: GroupId,

@@ -12,7 +12,8 @@ const ELSEWHERE: &str = "rooms/lab/documents/notes/elsewhere";
 /// below 1,000.
 const EDITOR: u64 = 7_000;
 
-/// Calls [`lab`], then waits for the feature level at which rooms remember deleted and renamed documents.
+/// Starts a cluster with one room by calling [`lab`]. Then waits for the latest feature level, at which rooms remember
+/// deleted and renamed documents.
 async fn start_cluster_with_room_at_latest_feature_level() -> (Cluster, Caller) {
     let (cluster, ada) = lab().await;
     let is_newest = || cluster.table_of(0).is_some_and(|table| table.feature_level == FeatureLevel::LATEST);
@@ -84,8 +85,8 @@ async fn document_in_a_recreated_room_is_edited_with_a_new_yjs_client_id() {
     ada.create_room("lab").await.unwrap();
     ada.append_text(NOTES, "new").await;
     assert!(!share_a_yjs_client_id(&copy, &ada.read_document(NOTES).await));
-    // A background task removes the deleted room's data. The host recognises a copy of one of that room's documents
-    // only after the removal. So poll until the host refuses the old copy.
+    // The host must refuse a client's copy of a document from the deleted room. It recognises such a copy only after a
+    // background task has removed that room's data. So poll until the host refuses the copy.
     let refused = async {
         while ada.open_document_with_local_copy(NOTES, &copy).await.is_ok() {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -132,9 +133,9 @@ async fn resuming_a_document_stream_is_refused_if_its_path_now_names_another_doc
     assert_eq!(refusal(ada.resume_document(NOTES, cursor).await), ErrorReason::DocumentNotFound);
     assert!(ada.resume_document(NOTES, first).await.is_ok());
 
-    // Move the first document back to its original path. A client can again resume from `cursor`, a revision at which
-    // the first document had this path. Resuming from `first` must fail: the first document already existed at that
-    // revision, but the second document had the path.
+    // Delete the second document, and move the first document back to its original path. A client can again resume from
+    // the revision `cursor`, at which the first document had this path. Resuming from the revision `first` must fail,
+    // because the path then belonged to the second document.
     ada.delete_document(NOTES).await.unwrap();
     ada.rename(ELSEWHERE, NOTES).await.unwrap();
     assert_eq!(refusal(ada.resume_document(NOTES, first).await), ErrorReason::DocumentNotFound);

@@ -169,7 +169,7 @@ async fn document_subscription_survives_a_rename_and_ends_on_deletion() {
     assert_eq!(change.kind(), Happened::Deleted);
     assert_eq!(other.ended(9).await, ErrorReason::DocumentNotFound);
 
-    // The subscription number can be reused.
+    // Subscription 9 has ended, so its number can be used for a new subscription.
     let subscribe = v1::Subscribe { resource: name("notes/done"), create: Some(false), ..Default::default() };
     other.send_subscription_frame(5, 9, Asked::Subscribe(subscribe));
     assert_eq!(other.refused(5).await, ErrorReason::DocumentNotFound);

@@ -96,8 +96,8 @@ async fn reply_is_sent_after_earlier_events_even_if_the_client_reads_slowly() {
     // Post more data than the connection can buffer, but less than the host's in-memory buffer of recent events holds.
     let others = other.post_many_messages(1..=900, 3_500).await;
     own.ask(2, post("mine"));
-    // Do not read from the subscriber's session `own` yet. Use a separate session to wait until the host has applied
-    // the message that `own` posted.
+    // Wait until the host has applied the message that the session `own` posted. Use a separate session for this wait,
+    // because the test must not read from `own` yet.
     let mut reader = ada.begin("lab").await.unwrap();
     if reader.follow(1, 1, LOG, *others.last().unwrap()).await.is_empty() {
         reader.read_events_until_revision(1, others.last().unwrap() + 1).await;
@@ -219,8 +219,8 @@ async fn refused_subscription_leaves_its_subscription_number_reusable() {
     session.send_subscription_frame(11, 1, subscribe(LAB, 0));
     assert_eq!(session.refused(11).await, ErrorReason::FieldInvalid);
 
-    // Sequence number 0 marks a `Subscribe` that a gateway replays. The host sends a reply to a replayed `Subscribe`
-    // only if it fails.
+    // Sequence number 0 marks a `Subscribe` that a gateway resends to a new host. The host replies to such a
+    // `Subscribe` only if the subscription fails.
     session.send_subscription_frame(0, 2, subscribe(LOG, 1_000));
     assert_eq!(session.ended(2).await, ErrorReason::CursorAhead);
     session.send_subscription_frame(0, 2, subscribe(LOG, 0));

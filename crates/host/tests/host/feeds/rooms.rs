@@ -72,7 +72,8 @@ fn expected_stored_events(events: &[v1::Event]) -> Vec<v1::Event> {
         match &event.kind {
             Some(Kind::QueueChange(_)) => {
                 history.retain(|earlier| !matches!(earlier.kind, Some(Kind::QueueChange(_))));
-                // A queue event that is read from storage has the queue's sizes, but no participant and no time.
+                // When the host reads a queue event from storage, the event has the queue's item counts, but no
+                // participant and no time.
                 history.push(v1::Event { revision: event.revision, kind: event.kind.clone(), ..Default::default() });
             }
             Some(Kind::ParticipantSnapshot(_)) => {}

@@ -88,7 +88,7 @@ impl Caller {
         bodies(&letters).into_iter().map(str::to_owned).zip(attempts).collect()
     }
 
-    /// Waits until `count` receivers and consumers wait for items.
+    /// Waits until the queue's statistics show exactly `count` waiting receivers, including streaming consumers.
     async fn wait_for_waiting_receiver_count(&self, count: u32) {
         let waits = async { while self.stats(JOBS).await.unwrap().waiting_receivers != count {} };
         timeout(PATIENCE, waits).await.expect("the number of waiting receivers");
@@ -113,8 +113,8 @@ async fn only_items_that_crash_the_worker_are_dead_lettered() {
     let (mut done, crashes) = ada.process_queue_until_empty(10).await;
     done.sort_by_key(|body| body.parse::<u32>().unwrap());
     assert_eq!(done, ["1", "2", "4", "5", "6", "7", "9", "10"]);
-    // Item 3 crashes the worker twice. The first crash is not counted as a failed attempt of item 3, because the worker
-    // held several items and any of them could have been the cause.
+    // Item 3 crashes the worker twice, although only one attempt is allowed. The first crash does not count as an
+    // attempt, because the worker held several items and any of them could have been the cause.
     assert_eq!(crashes, BTreeMap::from([("deadly 3".to_owned(), 2), ("deadly 8".to_owned(), 1)]));
     let dead: Vec<_> = ada.dead().await.into_iter().map(|(body, _)| body).collect();
     assert_eq!(dead, ["deadly 3", "deadly 8"]);
@@ -212,8 +212,9 @@ async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once
     let take = v1::ReceiveItemsRequest { take: true, lease: None, ..receive_request(JOBS, LONG, SHORT_LEASE) };
     let lease = async {
         ada.wait_for_waiting_receiver_count(1).await;
-        // When both leases expire, the host suspects both items of having crashed their consumer. The suspicion lasts
-        // 20 seconds. The shorter timeout here ensures that the item is delivered while it is still suspected.
+        // When both leases expire, the host suspects both items of having crashed their consumer, for the next 20
+        // seconds. The timeout here is shorter than that, so this call succeeds only if it gets an item that is still
+        // suspected.
         timeout(Duration::from_secs(10), ada.receive(receive_request(JOBS, LONG, LONG_LEASE))).await
     };
     tokio::select! {
@@ -226,8 +227,8 @@ async fn item_suspected_of_a_crash_goes_to_a_leasing_receive_not_an_at_most_once
 async fn crash_while_holding_several_items_from_unary_receives_is_not_a_failed_attempt() {
     let (_cluster, ada) = start_cluster_with_queue_max_attempts(1).await;
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
-    // The host counts leases that expire within half a lease duration of each other as one crash. Use a long lease, so
-    // that all three expiries fall within that interval.
+    // The host attributes expired leases to one crash if their deadlines are at most half a lease duration apart. Use a
+    // long lease, so that the three deadlines are that close even if the receive calls are slow.
     let lease = 3 * SHORT_LEASE;
     for thread in 1..=3 {
         let taken = ada.receive(by(WORKER, receive_request(JOBS, NO_WAIT, lease))).await.unwrap();

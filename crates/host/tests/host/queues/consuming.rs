@@ -1,4 +1,5 @@
-//! Tests delivery streams: push delivery, the window limit, and reconnecting under the same consumer name.
+//! Tests the streams on which a host pushes queue items to a consumer. Covers delivery, the limit on unacknowledged
+//! deliveries (the window), and reconnecting under the same consumer name.
 
 use std::collections::BTreeMap;
 
@@ -124,7 +125,8 @@ async fn credit_frame_lets_a_subscription_hold_more_deliveries() {
     session.send_subscription_frame(0, 3, Asked::Credit(v1::Credit { events: 2 }));
     assert_eq!(ids(&session.delivered(3, 2).await), [(2, 1), (3, 1)]);
     session.settle(4, JOBS).await;
-    // `Credit` frames for subscription 4 or 0 must not let subscription 3 receive more items.
+    // Only subscription 3 exists. `Credit` frames that name another subscription number (4 or 0) must not let it
+    // receive more items.
     session.send_subscription_frame(0, 4, Asked::Credit(v1::Credit { events: 9 }));
     session.send_subscription_frame(0, 0, Asked::Credit(v1::Credit { events: 9 }));
     session.settle(5, JOBS).await;
@@ -142,8 +144,8 @@ async fn flow_control_credit_sent_right_after_subscribe_is_not_lost() {
     assert!(matches!(session.reply(1).await, Body::Subscribed(_)));
     assert!(session.held(3).await.is_empty());
     assert_eq!(ids(&session.delivered(3, 3).await), [(1, 1), (2, 1), (3, 1)]);
-    // A gateway that resumes a subscription sends `Subscribe` and `Credit` back to back, with sequence number 0. The
-    // host must apply that `Credit` frame as well.
+    // A gateway that resumes a subscription sends `Subscribe` and `Credit` back to back, both with sequence number 0.
+    // The host must apply the `Credit` frame in this case too.
     session.send_subscription_frame(0, 4, Asked::Subscribe(subscribe("another", 1)));
     session.send_subscription_frame(0, 4, Asked::Credit(v1::Credit { events: 1 }));
     assert!(session.held(4).await.is_empty());
@@ -375,7 +377,8 @@ async fn deleting_a_room_ends_its_delivery_streams_with_room_not_found() {
     idle.take(1).await;
     let mut full = ada.consume(consume("full", 1)).await.unwrap();
     ada.send(batch(JOBS, vec![item("work"); 2])).await.unwrap();
-    // Delete the room while both consumers' streams are open. Both streams must end, whichever items they have leased.
+    // Delete the room while both consumers' streams are open. Both streams must end, whether or not their consumer has
+    // reached its limit of deliveries.
     ada.delete_room("lab").await.unwrap();
     for consuming in [&mut idle, &mut full] {
         let end = loop {
@@ -423,8 +426,8 @@ async fn invalid_or_unauthorized_consume_request_is_refused() {
         session.send_subscription_frame(sequence, 1, Asked::Subscribe(asked));
         assert_eq!(session.refused(sequence).await, reason, "{sequence}");
     }
-    // Sequence number 0 marks a `Subscribe` that a gateway replays. The host answers a replayed `Subscribe` only if it
-    // fails.
+    // A gateway uses sequence number 0 when it resends a `Subscribe` after a failover. The host answers such a
+    // `Subscribe` only if it fails.
     session.send_subscription_frame(0, 1, Asked::Subscribe(missing));
     let frame = session.next().await.unwrap();
     let Some(Body::Status(status)) = &frame.body else { panic!("{frame:?}") };

@@ -1,4 +1,5 @@
-//! Tests dead letters: their reason, their delivery history, and moving them back.
+//! Tests dead-lettered items: the recorded reason, the delivery history, and moving the items back to their original
+//! queue.
 
 use conclave_auth::{Claims, QueueRights, Queues, Rights};
 use conclave_proto::v1::dead_letter::Reason;

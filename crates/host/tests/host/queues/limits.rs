@@ -7,7 +7,7 @@ use conclave_types::limits::MAX_ITEM_BYTES;
 use super::*;
 use crate::calls::{Stream, bodies, ids, receive, refusal};
 
-/// Starts a session with a receive that is waiting for items.
+/// Starts a session and sends a receive request that stays waiting for items.
 async fn waiting(caller: &Caller) -> Stream {
     let mut session = caller.begin("lab").await.unwrap();
     session.ask(1, receive(JOBS, LONG, LONG_LEASE));
@@ -137,7 +137,7 @@ async fn higher_priority_items_are_delivered_before_older_ones() {
     let first = ada.receive(receive_request_with_max_items(JOBS, 2)).await.unwrap();
     assert_eq!(bodies(&first), ["c", "b"]);
     ada.send(batch(JOBS, vec![of(9, "e"), of(0, "f")])).await.unwrap();
-    // A nacked item returns to its original position.
+    // A nacked item returns to its original position in the delivery order.
     ada.nack(nack(&first[1..])).await.unwrap();
     assert_eq!(
         bodies(&ada.receive(receive_request_with_max_items(JOBS, 10)).await.unwrap()),

@@ -34,8 +34,8 @@ fn body(item: &v1::QueueItem) -> &str {
 async fn items_are_listed_from_a_snapshot() {
     let (cluster, ada) = start_cluster_with_queue_settings(default_settings()).await;
     ada.send(batch(JOBS, vec![v1::NewItem { priority: 1, ..item("work") }])).await.unwrap();
-    // Check that `ListItems` does not increase the count of scans without a snapshot. Background tasks also increase
-    // that count, so retry until the count stays the same during one listing.
+    // Check that `ListItems` reads only from a snapshot: the engine's count of scans without a snapshot must not
+    // increase. Background tasks can increase that count, so retry until the count stays the same during one listing.
     for _ in 0..100 {
         let before = cluster.engine(0).scans_without_snapshot();
         assert_eq!(pages(&ada, ItemState::Ready, 10).await.concat().len(), 1);

@@ -130,8 +130,8 @@ async fn unary_receives_under_a_consumer_name_count_toward_that_consumers_stream
     ada.ack_all(&consuming.held).await;
     assert_eq!(ids(&consuming.take(4).await), [(5, 1), (6, 1), (7, 1), (8, 1)], "and is full again");
 
-    // Lease two items with unary receives that name no consumer. A later stream must not get these two deliveries, even
-    // if the stream's consumer name equals the participant's name.
+    // Lease two items with unary receive calls that name no consumer. A stream that is opened later must not get these
+    // two deliveries, even if it uses the participant's name as its consumer name.
     ada.send(batch(JOBS, vec![item("work"); 3])).await.unwrap();
     let unnamed = v1::ReceiveItemsRequest { request_id: "again".into(), ..receive_request_with_max_items(JOBS, 1) };
     assert_eq!(

@@ -1,7 +1,7 @@
 //! Tests entries with a time to live.
 //!
-//! Advancing a host's clock does not wake its timer, so in most of these tests the expired entry is still stored when
-//! the first request after the advance arrives.
+//! The tests advance a host's clock to make entries expire. That does not wake the timer that removes expired entries.
+//! In most tests, the next request therefore meets an entry that has expired but is still stored.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use crate::calls::{Caller, refusal};
 use crate::cluster::{Cluster, THREE_HOSTS};
 
 const TTL_MS: u64 = 30_000;
-/// A wait after which an entry with [`TTL_MS`] has expired, even if the leader runs its clock 10% slow to align it with
-/// the other hosts' clocks.
+/// Time to wait until an entry whose time to live is [`TTL_MS`] has certainly expired. The margin allows for a leader
+/// that slows its clock by 10% to align it with the other hosts' clocks.
 const PAST_TTL: Duration = Duration::from_secs(40);
 
 async fn write_with_ttl(ada: &Caller, key: &str, ttl_ms: u64) -> u64 {

@@ -12,7 +12,8 @@ type Writes = (v1::PutEntryRequest, v1::AddToEntryRequest, v1::DeleteEntryReques
 type Responses = (v1::PutEntryResponse, v1::AddToEntryResponse, v1::DeleteEntryResponse);
 
 /// Creates three entries, and returns a put, an add and a delete, one for each entry. Each request sets
-/// `return_previous`. The condition of the put holds only for its first attempt.
+/// `return_previous`. The put requires its entry to be unchanged, so its condition no longer holds once the put has
+/// been applied.
 async fn prepare_writes(ada: &Caller) -> Writes {
     let revisions = write_each(ada, ["phase", "visits", "lock"], "40").await;
     (
@@ -22,7 +23,7 @@ async fn prepare_writes(ada: &Caller) -> Writes {
     )
 }
 
-/// Removes the previous entries from the responses, and asserts that each response had one.
+/// Clears the field `previous` (the entry before the write) in each response, and asserts that the field was set.
 fn strip_previous_entries((mut put, mut add, mut delete): Responses) -> Responses {
     assert!(put.previous.take().is_some() && add.previous.take().is_some() && delete.previous.take().is_some());
     assert_eq!((add.sum, delete.deleted), (42, true));

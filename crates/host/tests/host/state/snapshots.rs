@@ -10,7 +10,8 @@ use super::{
     StateRequest, keys_of, kinds_and_keys_of, revisions_of, set_max_stored_changes, with_lab, write, write_each,
 };
 
-/// Number and size of values that together exceed the host's buffer of recent events plus all transport buffers.
+/// Number and size of the values to write. In total, the values are larger than the host's buffer of recent events and
+/// all transport buffers combined.
 const MANY: usize = 200;
 const VALUE_BYTES: usize = 64 << 10;
 
@@ -36,8 +37,8 @@ async fn snapshot_of_many_parts_shows_one_revision_and_writes_made_meanwhile_fol
     let (revision, first) = watcher.snapshot_part().await;
     assert_eq!((revision, first.more, watcher.cursor), (revisions[MANY - 1], true, 0));
 
-    // The watcher has stopped reading the snapshot, so the host cannot yet have read the last keys, which the test now
-    // changes.
+    // Change the last keys before the host reads them. The host cannot have reached them yet, because the watcher has
+    // stopped reading the snapshot.
     write(&ada, "files/199", "replaced").await;
     delete("files/198").send(&ada).await.unwrap();
     let last_write = write(&ada, "files/200", "created").await;

@@ -25,7 +25,8 @@ impl Watcher {
         Ok(Watcher { elements: stream.boxed(), cursor: 0 })
     }
 
-    /// Opens a watch, and reads its initial snapshot and the `Live` marker that follows.
+    /// Opens a watch, and reads its initial snapshot. Then reads the `Live` marker, which says that the watcher has
+    /// caught up.
     pub async fn open_live(caller: &Caller, request: v1::WatchEntriesRequest) -> Watcher {
         let mut watcher = Watcher::open(caller, request).await.unwrap();
         watcher.snapshot().await;
@@ -33,7 +34,7 @@ impl Watcher {
         watcher
     }
 
-    /// Watches topics of the whole room.
+    /// Opens a `WatchRoom` stream for the given topics (kinds of events).
     pub async fn watch_room_topics(caller: &Caller, topics: &[v1::Topic], after_revision: u64) -> Watcher {
         let topics = topics.iter().map(|topic| (*topic).into()).collect();
         let request = v1::WatchRoomRequest { name: LAB.into(), after_revision, topics };
@@ -79,7 +80,8 @@ impl Watcher {
         gap
     }
 
-    /// Reads the `Live` marker, and returns its revision.
+    /// Reads the next response, which must be the `Live` marker that ends the past events. Returns the marker's
+    /// revision.
     pub async fn live(&mut self) -> u64 {
         let Body::Live(live) = self.next().await.unwrap() else { panic!("expected the `Live` marker") };
         live.revision

@@ -32,7 +32,8 @@ async fn watch_from_a_revision_gets_the_stored_and_then_the_live_changes_of_its_
 
 #[tokio::test]
 async fn cursor_of_a_quiet_prefix_advances_while_other_keys_change() {
-    // The host sends a watcher a new cursor once the watcher's cursor lags the room by 1,024 revisions.
+    // A watcher's cursor is the revision that it would resume from. Once the cursor is 1,024 revisions behind the room,
+    // the host sends the watcher a newer one.
     const OTHER_WRITES: u64 = 1_024;
     let (_cluster, ada) = with_lab().await;
     let mut watcher = Watcher::open_live(&ada, watch("quiet/", 0)).await;

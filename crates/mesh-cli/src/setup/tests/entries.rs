@@ -1,4 +1,4 @@
-//! The files and entries that each editor gets.
+//! Tests the configuration files and MCP server entries that `setup` writes for each editor.
 
 use serde_json::{Value, json};
 

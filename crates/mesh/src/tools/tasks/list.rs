@@ -12,7 +12,7 @@ use crate::room::Stored;
 use crate::tools::{Answer, Arguments, cut_to_fit, fields};
 
 const MAX_LISTED: usize = 50;
-/// Number of recently closed tasks of each state that a listing looks at.
+/// Maximum number of closed tasks per final state (done or failed) that a listing reads, newest first.
 const MAX_SCANNED: usize = 1_000;
 /// Size to which a listing shortens each task's details and report. An agent that claims the task gets the full texts.
 const LISTED_TEXT_BYTES: usize = 500;

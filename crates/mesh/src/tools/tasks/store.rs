@@ -1,4 +1,4 @@
-//! Reads, writes and shows the records of one task.
+//! Reads and writes the records of one task, and formats them for a tool's answer.
 
 use std::time::Duration;
 
@@ -13,24 +13,24 @@ use crate::room::{Stored, format_time, revision_of};
 use crate::tools::{Answer, fields};
 use crate::transaction::Transaction;
 
-/// Name of the counter of task ids.
+/// Name of the counter from which new tasks get their ids.
 pub(super) const COUNTER: &str = "tasks";
-/// Time for which a task is kept after it closes, if `KEPT_TASKS` newer tasks already exist. Without this delay the
-/// task would be deleted at once, and a retried `done` call could not find it.
+/// Time for which a newly closed task is kept if `KEPT_TASKS` newer tasks already exist. Such an old task would
+/// otherwise be deleted as soon as it closes, and a retried call of the `done` tool could not find it.
 const OLD_TASK_TTL: Duration = Duration::from_secs(10 * 60);
-/// Maximum number of failed tasks that one call closes. A task has failed once its last allowed claim has ended without
-/// a result.
+/// Maximum number of tasks that one tool call closes as failed. A task has failed if agents have claimed it the maximum
+/// number of times, and the last claim has ended without a result.
 const CLOSINGS_PER_CALL: usize = 20;
 
-/// Reads a task from the room. Also waits until the gateway's in-memory copy of the board has reached the task's
-/// revision.
+/// Reads a task from the room. Also waits until the gateway's in-memory copy of the team's records is at least as new
+/// as the task.
 pub(super) async fn load(meshwork: &Meshwork, id: &str) -> Result<Option<Stored<Task>>> {
     if !crate::names::is_valid_name(id) {
         return Ok(None);
     }
     let Some(task) = meshwork.room.get::<Task>(&key::task(id)).await? else { return Ok(None) };
-    // Bring the gateway's in-memory records up to the task's revision. Older records could lack the `claims` record of
-    // the agent that has just claimed the task, and the claim would then look expired.
+    // Bring the gateway's in-memory records up to the task's revision. If an agent has just claimed the task, older
+    // records could lack that agent's `claims` record. The claim would then look expired.
     meshwork.mirror.catch_up(task.revision, &meshwork.room).await?;
     Ok(Some(task))
 }
@@ -54,8 +54,8 @@ pub(super) async fn load_for_update(
     Ok((task, state))
 }
 
-/// Adds the writes that store `task` to `transaction`. A closed task moves from the board of open and claimed tasks to
-/// the list of closed tasks.
+/// Adds writes to `transaction` that store `task`. If the task is closed, the writes also move it from the open and
+/// claimed tasks to the list of closed tasks.
 pub(super) fn save(board: &Board, task: &Task, transaction: &mut Transaction) {
     let Task { id, assignment, .. } = task;
     if matches!(assignment.state, TaskState::Open | TaskState::Claimed) {
@@ -81,8 +81,8 @@ pub(super) fn delete_oldest_task_if_closed(board: &Board, number: u64, transacti
     }
 }
 
-/// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the task number is
-/// inverted to put the newest task first.
+/// Returns the key that indexes a closed task. Keys can be listed only in ascending order, so the key contains
+/// `u64::MAX - number` to put the newest task first.
 fn closed_key(state: TaskState, number: u64) -> String {
     format!("{}{}/t{number}", closed_task_key_prefix(state), u64::MAX - number)
 }

@@ -4,7 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// Generates clusters with any placement. Some nodes are empty, and some replicas are on nodes that are not listed.
+/// Generates clusters with an arbitrary placement of replicas. Some nodes hold no replica, and some replicas are on
+/// nodes that are missing from the cluster's list of nodes.
 fn any_cluster() -> impl Strategy<Value = MoveInput> {
     let state =
         prop_oneof![6 => Just(NodeState::Up), 1 => Just(NodeState::Draining), 1 => Just(NodeState::Leaving)].boxed();
@@ -41,9 +42,9 @@ fn count_replica_pairs_sharing_zone(input: &MoveInput, holders: &[NodeUuid]) -> 
     (0..nodes.len()).map(|index| nodes[..index].iter().filter(|other| other.zone == nodes[index].zone).count()).sum()
 }
 
-/// Returns the four numbers that the planner lowers: replicas on leaving nodes, missing or surplus replicas, pairs of a
-/// shard's replicas in one zone, and imbalance. The imbalance is multiplied by 6, so that dividing it by any generated
-/// weight leaves no remainder.
+/// Returns the four counts that the planner tries to lower: replicas on leaving nodes, missing or surplus replicas,
+/// pairs of a shard's replicas in one zone, and imbalance. The imbalance involves a division by each node's weight. It
+/// is multiplied by 6 to avoid rounding, because every weight in these tests divides 6.
 fn potential(input: &MoveInput) -> [usize; 4] {
     let shards = || input.shards.iter();
     [
@@ -117,7 +118,8 @@ proptest! {
     #[test]
     fn first_planned_move_of_any_shard_improves_the_placement_without_the_other_moves(input in any_cluster()) {
         let before = potential(&input);
-        // Check only the last six moves of the plan. They are the most likely to be useful only after earlier moves.
+        // Check only the last six moves of the plan. Late moves are the most likely to depend on earlier moves, and so
+        // to fail this test.
         for planned in first_move_of_each_shard(&input).iter().rev().take(6) {
             let mut after = input.clone();
             execute(&mut after, planned);

@@ -26,9 +26,10 @@ impl<'a> PreviousCommands<'a> {
         }
     }
 
-    /// Writes the origin of a session's command in short form: only the increase of its sequence numbers since the
-    /// previous session frame in the log entry. Returns false and writes nothing if the origin cannot be expressed that
-    /// way, for example because the session differs.
+    /// Encodes `origin`, the session frame that a command came from, in short form. The short form holds only the
+    /// increases of `sequence` and `acknowledged` over the previous session frame in the log entry. Returns false and
+    /// writes nothing if the short form is not possible, for example because the previous frame belongs to another
+    /// session.
     pub(super) fn try_encode_short_origin(&self, out: &mut Vec<u8>, origin: &Origin) -> bool {
         let (Some(before), Origin::Session(frame)) = (self.frame, origin) else { return false };
         let is_step = frame.session == before.session
@@ -46,9 +47,9 @@ impl<'a> PreviousCommands<'a> {
         is_step
     }
 
-    /// Writes a queue send or a document update in short form, without its room, queue or path, and author. These
-    /// fields must equal those of the previous send or update in the log entry. Returns false and writes nothing if the
-    /// short form does not apply.
+    /// Writes a queue send or a document update in short form. The short form omits the room, the queue name or
+    /// document path, and the author. It applies only if these fields equal those of the previous send or update in the
+    /// log entry. Otherwise the function writes nothing and returns false.
     pub(super) fn try_encode_short_operation(&self, out: &mut Vec<u8>, operation: &Operation) -> bool {
         match (operation, self.send, self.push) {
             (

@@ -134,7 +134,8 @@ fn commit_write_is_malformed_if_it_has_an_origin_field_or_not_exactly_one_operat
     }
 }
 
-/// A replica that skipped an unknown condition or field would apply a commit that other replicas refuse.
+/// Decoding must fail. A replica that ignored an unknown condition or field could apply a commit that newer replicas
+/// refuse.
 #[test]
 fn commit_fails_to_decode_if_a_field_or_a_condition_or_a_write_is_unknown() {
     let unknown = |message, field| Err(DecodeBatchError::UnknownField { message, field });
@@ -144,8 +145,8 @@ fn commit_fails_to_decode_if_a_field_or_a_condition_or_a_write_is_unknown() {
 
     let condition = |text| decode_commit(&field(CONDITION, &bytes_from_hex(text)));
     assert_eq!(condition(""), Err(DecodeBatchError::Missing { message: "CommitCondition", field: "kind" }));
-    // Each of the next three conditions is on the entry "k". The first is valid, the second has the unknown field 3,
-    // and the third also sets an etag.
+    // Each of the next three conditions is on the entry "k". The first is valid. The second has the unknown field 3.
+    // The third is invalid because it sets both an entry and an etag.
     assert_eq!(condition("0a030a016b"), Ok(()));
     assert!(is_malformed(&condition("0a050a016b1801")));
     assert!(condition("0a030a016b2801").is_err());

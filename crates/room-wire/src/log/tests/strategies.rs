@@ -389,7 +389,8 @@ fn commit_condition() -> impl Strategy<Value = CommitCondition> {
     ]
 }
 
-/// Generates a commit. Its writes name arbitrary rooms, because the codec does not compare the rooms.
+/// Generates a commit. Its writes may name other rooms than the commit does, because the codec does not check that the
+/// rooms match.
 fn commit() -> impl Strategy<Value = Commit> {
     let writes = vec(operation_other_than_commit(), 0..10)
         .prop_map(|operations| operations.into_iter().filter(Commit::allows).collect());
@@ -435,8 +436,8 @@ pub fn commands() -> impl Strategy<Value = Vec<Command>> {
     })
 }
 
-/// Changes one field, selected by `which`, in a copy of a command. The encoder omits fields that repeat those of the
-/// previous command, so this tests that it notices the difference. Most values of `which` change nothing.
+/// Changes one field, selected by `which`, in a copy of a command. Most values of `which` change nothing. The encoder
+/// omits fields that equal those of the previous command, and the change tests that a differing field is not omitted.
 fn change(origin: &mut Origin, operation: &mut Operation, which: u8) {
     if let Origin::Session(frame) = origin {
         match which {

@@ -23,7 +23,7 @@ pub struct CreateVersion {
     /// True if the host creates the version automatically. An automatic version is skipped if the document has not
     /// changed since its newest version. Old automatic versions are deleted over time.
     pub automatic: bool,
-    /// Size of the leader's copy of the document.
+    /// Size of the document in bytes, as stored on the leader.
     pub bytes: u64,
 }
 
@@ -60,8 +60,8 @@ impl Apply for CreateVersion {
         known.retain(|(revision, _)| !versions_to_delete.contains(revision));
         let saved = known.iter().filter(|(_, version)| !version.automatic).count();
         let bytes: u64 = known.iter().map(|(_, version)| version.bytes).sum();
-        // These totals already exclude the automatic versions that will be deleted. Versions that users saved are never
-        // deleted to make space. So if a limit is still exceeded, refuse the new version.
+        // Refuse the new version if a limit is exceeded, because no more space can be freed. The totals already exclude
+        // the automatic versions that will be deleted, and versions that users saved are never deleted to make space.
         if saved > MAX_SAVED_VERSIONS || bytes > MAX_VERSIONS_BYTES {
             return Err(Refusal::VersionLimit.into());
         }

@@ -1,7 +1,8 @@
 //! Selects the automatically created document versions to delete. The older the versions are, the fewer are kept.
 //!
 //! Time is divided into intervals, such as hours or days, and only the newest version of each interval is kept. The
-//! interval boundaries are fixed and the same for all documents. So every run selects the same version for a past hour.
+//! interval boundaries are fixed and the same for all documents. Repeating the selection later therefore picks the same
+//! version for a past hour.
 
 use conclave_types::limits::{MAX_AUTOMATIC_VERSIONS, MAX_VERSIONS_BYTES};
 use conclave_types::{Revision, Timestamp};
@@ -11,8 +12,8 @@ use super::VersionRecord;
 const HOUR: u64 = 60 * 60 * 1_000;
 const DAY: u64 = 24 * HOUR;
 
-/// Returns the interval length for versions of the given age. One version is kept per interval: for example, one per
-/// hour among versions up to a day old. All versions of the last hour are kept. There is no maximum age.
+/// Returns the interval in which only one version is kept, for versions of age `age_ms`. For example, among versions up
+/// to a day old, one per hour is kept. All versions of the last hour are kept. Versions of any age can be kept.
 fn thinning_interval_ms(age_ms: u64) -> u64 {
     let slots = [(HOUR, 1), (DAY, HOUR), (30 * DAY, DAY)];
     slots.into_iter().find(|(age, _)| age_ms <= *age).map_or(30 * DAY, |(_, slot)| slot)

@@ -11,7 +11,7 @@ use crate::keys::{Keys, Tag};
 #[derive(Default)]
 pub(super) struct CommitTables {
     summary: SpanSummary,
-    /// The stored commits, oldest first.
+    /// The stored revision range of each commit, oldest first.
     spans: Vec<CommitSpan>,
 }
 

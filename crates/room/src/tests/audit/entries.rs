@@ -18,12 +18,13 @@ pub(super) struct EntryTables {
     entries: BTreeMap<EntryKey, Entry>,
     expiries: BTreeSet<(Timestamp, EntryKey)>,
     changes: BTreeMap<Revision, ChangeRecord>,
-    /// Written entries that are too large for their change records, by the revision of the change.
+    /// Entries that are too large to be stored inside the record of the change that wrote them, keyed by the revision
+    /// of that change.
     stored_separately: BTreeMap<Revision, Entry>,
 }
 
 impl EntryTables {
-    /// Collects one key and value of the room's state.
+    /// Decodes one stored record of the room's key-value state, and keeps it for the audit.
     pub fn collect_record(&mut self, keys: &Keys, key: &[u8], value: Bytes) {
         let (tag, _) = keys.parse_room_data(key).unwrap();
         if tag == Tag::StateHeader as u8 {
@@ -83,7 +84,8 @@ impl EntryTables {
         }
     }
 
-    /// Checks that each change can be read with its value, and that the last change of a key matches the stored entry.
+    /// Checks that each record in the change history can be read together with its value. Also checks that each key's
+    /// last change matches the stored entry.
     fn audit_changes(&self, tables: &MemoryTables, keys: &Keys, room: RoomUid) {
         let mut after_last_change = BTreeMap::new();
         for (revision, record) in &self.changes {

@@ -16,7 +16,7 @@ use crate::queue::pack::{Bodies, Pack};
 use crate::queue::suspects::{MAX_SUSPECTS, Suspect};
 use crate::queue::{AckedBlock, DeliveryHistory, InFlightRecord, Item, QueueHeader};
 
-/// Maximum time by which a queue's timer may fire after the deadline that the timer handles.
+/// Maximum time by which a queue's timer may be late for a deadline, such as the end of a lease.
 const SPACING_MS: u64 = 20;
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ pub(super) struct QueueTables {
     delayed_until: BTreeMap<u64, Timestamp>,
     /// Storage keys of the items that wait for an earlier item of their group, by item number.
     grouped: BTreeMap<u64, Vec<u8>>,
-    /// Number of the first item of each item group, by the group's storage key.
+    /// Maps the storage key of each item group to the number of the group's first item.
     groups: BTreeMap<Vec<u8>, u64>,
     acked: BTreeMap<u64, AckedBlock>,
     consumers: BTreeMap<String, ConsumerRecord>,
@@ -49,7 +49,8 @@ fn add<K: Ord + Clone + Debug, V>(map: &mut BTreeMap<K, V>, key: K, value: V) {
 }
 
 impl QueueTables {
-    /// Collects one key and value of the queue. Returns `false` if the key's tag is not a queue tag.
+    /// Decodes one stored record of the queue, and keeps it for the audit. Returns `false` if the key's tag shows that
+    /// the record is not a queue record.
     pub fn collect_queue_record(
         &mut self,
         keys: &Keys,
@@ -112,8 +113,8 @@ impl QueueTables {
         self.audit_timers(header, clock);
     }
 
-    /// Adds each item of each pack (a record shared by several items) to the fields of `self`, as if the item had a
-    /// record of its own.
+    /// Expands each pack (a record shared by several items): adds its items to `self` as if each had a record of its
+    /// own.
     fn unpack(&mut self) {
         assert_eq!(numbers(&self.packs), numbers(&self.bodies), "packs without bodies, or bodies without a pack");
         for (first, pack) in std::mem::take(&mut self.packs) {
@@ -134,8 +135,8 @@ impl QueueTables {
         }
     }
 
-    /// Checks that every item is in the index of exactly one state, such as ready or delayed. Checks that the index key
-    /// has the item's own priority and time.
+    /// Checks that every item is in the index of exactly one state, such as ready or delayed. Also checks that the
+    /// indexes list a ready item under its own priority, and a delayed item under the time at which its delay ends.
     fn audit_item_states(&self, keys: &Keys, (room, queue): (RoomUid, QueueNumber)) {
         let [ready, in_flight] = [numbers(&self.ready), numbers(&self.in_flight)];
         let places = [ready, in_flight, numbers(&self.delayed), numbers(&self.grouped), self.fresh.clone()];
@@ -260,9 +261,10 @@ impl QueueTables {
         assert_eq!(forget_at, self.to_forget, "messages are remembered just as long as it says");
     }
 
-    /// Checks that each of the queue's timers fires soon after the earliest deadline that the timer handles. The timers
-    /// for delays, item expiry and deduplication start their index scan shortly before the time that they were set for.
-    /// If one of these timers were set too late, its scan would miss a deadline.
+    /// Checks that each of the queue's timers is set no later than shortly after the earliest deadline that it handles.
+    /// The timers for delays, item expiry and deduplication find their deadlines in an index. Such a timer starts its
+    /// scan of the index shortly before its own firing time. If it were set too late, the scan would start past a
+    /// deadline and miss it.
     fn audit_timers(&self, header: &QueueHeader, clock: Timestamp) {
         let delayed = self.delayed.values().map(|(due, _)| *due).min();
         let leases = self.in_flight.values().map(|in_flight| in_flight.deadline.plus_ms(1)).min();

@@ -9,7 +9,8 @@ type Settle = fn(&[(u64, u32)]) -> Operation;
 
 const SETTLING_WRITES: [Settle; 4] = [ack, reject, |of| nack(of, None), |of| release(of, None)];
 
-/// Asserts that each kind of ack and nack of the deliveries refuses a commit in which it is the second write.
+/// For each kind of ack and nack, builds a commit whose second write acks or nacks `deliveries`. Asserts that the
+/// commit is refused with `refusal` because of that write.
 #[track_caller]
 fn assert_settling_is_refused(shard: &mut Shard, deliveries: &[(u64, u32)], refusal: Refusal) {
     for settle in SETTLING_WRITES {

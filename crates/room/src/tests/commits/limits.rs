@@ -1,4 +1,4 @@
-//! Tests commits to full queues, and the largest commits to a room at its limits.
+//! Tests commits that send to full queues. Also tests commits of maximum size in a room that has reached its limits.
 
 use conclave_types::limits::{MAX_COMMIT_WRITES, MAX_DOCUMENT_CHANGES, MAX_DOCUMENTS_PER_ROOM};
 
@@ -35,8 +35,8 @@ fn sends_of_one_commit_together_drop_no_more_items_than_a_single_send_may() {
     assert_eq!(queues.map(|queue| shard.view(queue).ready), [1; 3], "the next commit has a new budget");
 }
 
-/// Returns a shard whose room has the maximum number of documents and of stored document changes. The room keeps only a
-/// few entry changes and messages. The queue `jobs` has three times [`WRITES`] leased items, numbered from 1.
+/// Returns a shard whose room has the maximum number of documents, and a full history of document changes. The room
+/// retains only a few entry changes and messages. Its queue `jobs` has 3 × [`WRITES`] leased items, numbered from 1.
 fn room_at_its_limits() -> Shard {
     let mut shard = Shard::with_room();
     shard.entry((0..MAX_DOCUMENTS_PER_ROOM).map(|number| create_document(&format!("d{number}")).into()).collect());
@@ -53,8 +53,8 @@ fn room_at_its_limits() -> Shard {
     shard
 }
 
-/// Commits [`WRITES`] writes, which `write` builds from the numbers 1 and up. Asserts that the commit succeeds and
-/// takes one revision per write.
+/// Sends one commit of [`WRITES`] writes, built as `write(1)`, `write(2)` and so on. Asserts that the commit succeeds
+/// and advances the room's revision by one per write.
 #[track_caller]
 fn assert_largest_commit_succeeds(shard: &mut Shard, sequence: u64, write: impl Fn(u64) -> Operation) {
     let before = shard.revision();
@@ -63,7 +63,8 @@ fn assert_largest_commit_succeeds(shard: &mut Shard, sequence: u64, write: impl 
     assert_eq!((committed.first_revision.0, committed.revision.0), (before + 1, before + WRITES));
 }
 
-/// The harness panics on a `TableError`, which would stop a replica.
+/// In production, a `TableError` would stop the replica. The test harness panics on that error, so the test fails if
+/// one occurs.
 #[test]
 fn room_at_its_limits_applies_the_largest_commit_of_each_kind_of_write() {
     let mut shard = room_at_its_limits();

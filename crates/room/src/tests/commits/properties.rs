@@ -1,4 +1,5 @@
-//! Compares random commits with the same writes applied one by one, and a follower with the leader.
+//! Property tests: a random commit must have the same effect as its writes applied one by one, and a follower must
+//! reach the same state as the leader.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -15,7 +16,8 @@ use crate::{
     Warm,
 };
 
-/// Generates a write that commits allow. The prepared room accepts many of these writes and refuses the others.
+/// Generates a write of a kind that a commit may contain. The test's room accepts many of these writes and refuses the
+/// others.
 fn write() -> impl Strategy<Value = Operation> {
     let options = select(vec![ItemOptions::default(), priority(9), ttl(300), group("g"), message("id")]);
     let queue = select(vec!["jobs", "jobs", "jobs.dead", "other"]);
@@ -34,20 +36,22 @@ fn write() -> impl Strategy<Value = Operation> {
     ]
 }
 
-/// Generates an operation that commits do not allow, but that changes the outcomes of later writes.
+/// Generates an operation that cannot be part of a commit. Each such operation changes the room in a way that affects
+/// the outcomes of later writes.
 fn operation_not_allowed_in_commits() -> impl Strategy<Value = Operation> {
     let dropping = SettingsPatch { max_items: Some(6), overflow: Some(Overflow::DropOldest), ..Default::default() };
     select(vec![lease(3), advance(10_000), configure(dropping), limit_kept_changes(3), delete_document("notes")])
 }
 
-/// Generates the operations that create and fill the prepared room, followed by commits and other operations.
+/// Generates a sequence of operations. It first creates a room and fills it with fixed test data. Random commits and
+/// other operations follow.
 pub fn history_with_commits() -> impl Strategy<Value = Vec<Operation>> {
     let operation = prop_oneof![4 => vec(write(), 1..5).prop_map(commit), 1 => operation_not_allowed_in_commits()];
     vec(operation, 1..20).prop_map(|rest| [create_room("room")].into_iter().chain(preparation()).chain(rest).collect())
 }
 
-/// Takes the outcome that a write has when it is applied alone. Returns the refusal, if any, that the same write would
-/// cause inside a commit.
+/// Returns the refusal, if any, that a write would cause inside a commit. `outcome` is the result of applying the same
+/// write on its own.
 fn refusal_in_a_commit(outcome: &Outcome) -> Option<Refusal> {
     match outcome {
         Outcome::Refused(refusal) => Some(*refusal),
@@ -64,8 +68,9 @@ fn copy_without_cache(shard: &Shard) -> Shard {
     Shard { tables: shard.tables.clone(), warm: Warm::default(), now: shard.now, level: shard.level }
 }
 
-/// Returns the candidate writes that succeed when they are applied one by one. For each candidate that fails, builds a
-/// commit of the successful candidates so far plus the failing one, and asserts that the commit is refused.
+/// Applies the candidate writes one by one, and returns those that succeed. Whenever a candidate fails, also asserts
+/// that a commit containing it is refused. That commit holds the earlier successful candidates, followed by the failing
+/// one.
 fn select_successful_writes(shard: &mut Shard, candidates: Vec<Operation>) -> Vec<Operation> {
     let (mut one_by_one, mut successful) = (copy_without_cache(shard), Vec::new());
     for candidate in candidates {
@@ -104,7 +109,8 @@ fn assert_commit_equals_separate_writes(shard: &mut Shard, writes: Vec<Operation
     assert_eq!(stored, expected);
 }
 
-/// Makes `ann` the writer of an entry, because all writes of a commit come from one participant.
+/// Makes the participant `ann` the author of `write`, if it writes a key-value entry. All writes of a commit must come
+/// from one participant.
 fn written_by_ann(write: Operation) -> Operation {
     match write {
         Operation::PutEntry(_) | Operation::AddToEntry(_) | Operation::DeleteEntry(_) => written_by("ann", write),
@@ -132,8 +138,8 @@ proptest! {
     fn follower_stores_the_same_bytes_for_commits_as_the_leader(operations in history_with_commits()) {
         let (mut leader, mut follower) = (Shard::new(), Shard::new().tables);
         for (sequence, operation) in (0..).zip(operations) {
-            // Send each operation with a request id or as a session frame, so that both replicas also store its outcome
-            // for retries.
+            // Wrap each operation in a request with an id, or in a session frame. Both forms make the leader and the
+            // follower also store the operation's outcome for retries.
             let command =
                 if sequence % 2 == 0 { request(&sequence.to_string(), operation) } else { frame(sequence, 0, operation) };
             leader.wait(50);

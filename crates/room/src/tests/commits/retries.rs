@@ -14,8 +14,8 @@ use crate::{Command, CommitCondition, Operation, Outcome, Refusal, Warm, read, s
 const RETRIABLE: [fn(Operation) -> Command; 2] =
     [|operation| request("r1", operation), |operation| frame(1, 0, operation)];
 
-/// Asserts that a commit to the prepared room has the outcome `expected`. Then asserts that a retry has the same
-/// outcome and changes nothing, both in the same log entry and in a later one.
+/// Asserts that `commit` has the outcome `expected` in the room from `prepared_room`. Then asserts that a retry has the
+/// same outcome and changes nothing. The retry is tested both in the same log entry as the commit and in a later entry.
 #[track_caller]
 fn assert_applies_once(commit: Operation, expected: Outcome) {
     for retriable in RETRIABLE {

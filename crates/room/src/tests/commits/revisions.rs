@@ -1,4 +1,4 @@
-//! Tests the revisions that a commit takes, and how events and stored records report them.
+//! Tests which revisions the writes of a commit get, and how events and stored records report these revisions.
 
 use bytes::Bytes;
 use conclave_types::{Revision, RoomNumber, RoomUid};
@@ -20,7 +20,8 @@ fn commit_of_messages(room: RoomUid, count: usize) -> Operation {
     Commit { room, digest: Bytes::new(), conditions: Vec::new(), writes: vec![write; count] }.into()
 }
 
-/// Returns the revision and the commit revision of each change of a room.
+/// Returns two revisions for each change of a room: the change's own revision, and the last revision of the commit that
+/// made it. The second is 0 unless that commit took several revisions.
 fn revisions_of_changes(room: RoomUid, effects: &[Effect]) -> Vec<(u64, u64)> {
     let of_room = changes(effects.to_vec()).into_iter().filter(|change| change.room == room);
     of_room.map(|change| (change.revision.0, change.commit_revision.0)).collect()
@@ -36,8 +37,8 @@ fn stored_commit_revision_range(shard: &Shard, room: RoomUid, revision: u64) -> 
 fn every_event_of_a_commit_has_the_last_revision_of_the_commit() {
     let mut shard = prepared_room();
     let effects = shard.entry(vec![commit(writes_of_every_kind()).into()]).effects;
-    // Each queue has only one event, at the revision of its last change, so some revisions have no event. Revision 25
-    // has two events, because it both creates and updates a document.
+    // The commit emits only one event per queue, at the revision of the queue's last change, so some revisions have no
+    // event. Revision 25 has two events, because its write both creates and updates a document.
     let revisions = [12, 13, 14, 15, 16, 17, 19, 21, 22, 23, 24, 25, 25];
     assert_eq!(revisions_of_changes(ROOM, &effects), revisions.map(|revision| (revision, 25)));
     assert_eq!(stored_commit_revision_range(&shard, ROOM, 0), Some((PREPARED + 1, 25)));

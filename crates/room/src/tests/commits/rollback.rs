@@ -23,7 +23,8 @@ fn failing_writes() -> [(Operation, Refusal); 7] {
     ]
 }
 
-/// Returns a commit that makes writes of every kind and is then refused, together with its outcome.
+/// Returns a commit and its expected outcome. The commit has writes of every kind, followed by one write that the room
+/// refuses.
 fn commit_refused_at_its_last_write() -> (Operation, Outcome) {
     let mut writes = writes_of_every_kind();
     let refused = write_refused(writes.len() as u32, Refusal::NotAnInteger);
@@ -62,8 +63,8 @@ fn refused_commit_does_not_affect_the_other_commands_of_its_log_entry() {
     let mut undisturbed = prepared_room();
     let expected = undisturbed.entry(others.clone());
     for index in 0..=others.len() {
-        // The commit is inserted into the log entry at position `index`. It makes the same writes as the commands after
-        // it, and also changes data that the commands before it have changed.
+        // Insert a failing commit into the log entry at position `index`. The commit makes the same writes as the
+        // commands after it, and also changes data that the commands before it have changed.
         let mut writes: Vec<_> = writes_of_every_kind().into_iter().skip(index).collect();
         writes.extend([add_to_entry("count", 1), send(&["x"]), post("x"), push("notes", &[(2, 0, 1)])]);
         let refused = write_refused(writes.len() as u32, Refusal::NotAnInteger);

@@ -1,4 +1,5 @@
-//! Tests the time to live of entries: when they become absent, and how they are removed.
+//! Tests key-value entries that have a time to live: when reads stop seeing them, and how they are removed from
+//! storage.
 
 use conclave_types::limits::MAX_ENTRY_BYTES;
 use conclave_types::{Revision, RoomNumber, RoomUid, Timestamp};

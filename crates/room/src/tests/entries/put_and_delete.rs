@@ -125,8 +125,8 @@ fn write_that_asks_for_the_previous_entry_gets_it() {
     assert_eq!(outcome, Outcome::EntryDeleted { revision: Revision(5), deleted: true, previous });
 }
 
-/// The host does not send a change event to the session that the event names. A session must also receive its own
-/// changes of entries, so these events name no session.
+/// If a change event names a session as its origin, the host does not send the event to that session. A session must
+/// receive its own changes of key-value entries, so the events for those changes name no session.
 #[test]
 fn change_from_a_session_names_the_writer_but_not_the_session() {
     let mut shard = Shard::with_room();

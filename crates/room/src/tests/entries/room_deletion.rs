@@ -19,7 +19,8 @@ fn state_of_a_deleted_room_can_be_neither_read_nor_written() {
 
 #[test]
 fn purged_room_leaves_no_key_or_timer_no_matter_when_its_entries_expire() {
-    // The entries expire before the deletion, between the deletion and the purge, or after the purge.
+    // The three cases let the entries expire before the room is deleted, between the deletion and the purge of the
+    // room's data, and after the purge.
     for (wait_before_deletion, wait_before_purge) in [(200, 0), (0, 200), (0, 0)] {
         let mut shard = Shard::with_room();
         shard.write_numbered_entries(300, |key| expiring_after(100, put_entry(key, [7; 1_000])));

@@ -18,7 +18,8 @@ fn count_separately_stored_entries(shard: &Shard) -> usize {
 fn change_history_keeps_old_values_after_the_entry_was_replaced_and_deleted() {
     let mut shard = Shard::with_room();
     let mut expected = Vec::new();
-    // The sizes around 500 bytes cross the limit up to which an entry is stored inside its change record.
+    // A small entry is stored inside its change record, and a larger one separately. The sizes from 480 to 520 bytes
+    // cover both sides of that threshold.
     for value_bytes in [0, 100_000].into_iter().chain(480..520) {
         shard.run(put_entry("a", vec![7; value_bytes]));
         expected.push(EntryChange::Written(Box::new(shard.get_entry("a").unwrap())));
@@ -70,7 +71,8 @@ fn one_large_change_displaces_only_as_many_small_changes_as_needed() {
     let mut shard = Shard::with_room();
     shard.run(limit_change_bytes(2_000));
     shard.write_numbered_entries(10, |key| put_entry(key, [7; 100]));
-    // Each of the ten changes counts about 120 bytes, and the large change about 1,700.
+    // Towards the limit of 2,000 bytes, each of the ten small changes counts about 120 bytes, and the large change
+    // about 1,700.
     shard.run(put_entry("large", [7; 1_680]));
     assert_eq!(shard.kept_changes(), ["11 written k00008", "12 written k00009", "13 written large"]);
     audit(&shard.tables);

@@ -17,7 +17,8 @@ pub struct Model {
     pub revision: Revision,
     /// The stored entries, including those that have expired and are not removed yet.
     pub entries: BTreeMap<EntryKey, Entry>,
-    /// All changes ever made. The first `trimmed` of them are no longer kept.
+    /// All changes ever made, oldest first. The room that this model describes has dropped the first `trimmed` of them
+    /// from its history.
     pub changes: Vec<StoredEntryChange>,
     pub trimmed: usize,
     pub limits: StateLimits,

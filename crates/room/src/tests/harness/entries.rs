@@ -39,7 +39,8 @@ impl Shard {
         page.entries.into_iter().map(|(key, _)| key.to_string()).collect()
     }
 
-    /// Returns the kept changes of all entries, each as revision, kind and key: "2 written a".
+    /// Returns the room's stored history of entry changes. Each change is formatted as revision, kind and key, such as
+    /// "2 written a".
     pub fn kept_changes(&self) -> Vec<String> {
         let page = self.state().changes(self.state_header().trimmed_to, |_| true, NO_READ_LIMITS).unwrap();
         page.changes.iter().map(|stored| describe_change(stored.revision, &stored.key, &stored.change)).collect()
@@ -165,7 +166,8 @@ pub fn entry_added(revision: u64, sum: i64) -> Outcome {
     Outcome::EntryAdded { revision: Revision(revision), sum, previous: None }
 }
 
-/// Returns the outcome of a delete that found the entry, without the previous entry.
+/// Returns the expected outcome of deleting an existing entry, for a request that did not ask for the entry's previous
+/// value.
 pub fn entry_deleted(revision: u64) -> Outcome {
     Outcome::EntryDeleted { revision: Revision(revision), deleted: true, previous: None }
 }

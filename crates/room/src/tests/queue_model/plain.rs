@@ -1,7 +1,9 @@
-//! Reference model of queues, with in-memory lists of items that are scanned from the front.
+//! A simple reference model of queues. The model keeps each queue's items in memory, and finds an item by scanning from
+//! the front.
 //!
-//! The model predicts everything except the exact millisecond at which a timer fires. For timers, [`Model::follow`]
-//! looks at what the shard did, checks that the timer was due, and copies the result into the model.
+//! The model predicts everything except the exact millisecond at which a timer fires. Instead, [`Model::follow`]
+//! observes what the real shard's timers did, checks that those timers were due, and copies their effects into the
+//! model.
 
 mod queue;
 mod time;
@@ -23,7 +25,7 @@ pub use queue::{Item, Place, Queue};
 /// call.
 pub const STREAM: u64 = 4;
 
-/// The way in which an item was finally removed. Each item ends exactly once.
+/// The way in which an item left its queue for good. Each item leaves exactly once.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum ItemRemovalReason {
     Acked,
@@ -270,8 +272,8 @@ impl Model {
         Outcome::Advanced { more: false }
     }
 
-    /// Handles a failed delivery. If the item moves to the dead-letter queue, `letter` (when set) is the item's number
-    /// in the dead-letter queue.
+    /// Handles a failed delivery of the item `number`. If the item moves to the dead-letter queue and `letter` is set,
+    /// the item gets the number `letter` there.
     fn fail(&mut self, name: &str, number: u64, kind: FailureKind, delay: Option<u64>, letter: Option<u64>) {
         let now = self.now;
         let queue = self.queues.get_mut(name).unwrap();
@@ -318,7 +320,8 @@ impl Model {
         queue.requeue_after_failure(number, wait, now);
     }
 
-    /// Requeues a released item without counting the delivery as an attempt.
+    /// Requeues an item that its consumer returned unprocessed. The delivery does not count towards the item's limit on
+    /// attempts.
     fn requeue_without_counting_attempt(&mut self, name: &str, number: u64, wait: u64) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.totals.failed += 1;
@@ -446,7 +449,7 @@ impl Model {
         Outcome::ItemsMoved { moved, left, revision: self.next_revision(moved > 0) }
     }
 
-    /// Removes from the model the items that the shard's purge discarded, and checks that the purge was allowed to
+    /// Follows a purge that the real shard has run: removes the same items from the model, and checks that a purge may
     /// discard those items.
     pub fn purge(&mut self, name: &str, most: u32, seen: &BTreeMap<u64, ItemView>) -> Outcome {
         let Some(queue) = self.queues.get_mut(name) else { return Outcome::Refused(Refusal::QueueNotFound) };

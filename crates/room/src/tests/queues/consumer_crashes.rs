@@ -1,4 +1,4 @@
-//! Tests consumer crashes: which deliveries fail, and how their items are redelivered.
+//! Tests which deliveries count as failed when a consumer crashes, and how their items are redelivered.
 
 mod expired_leases;
 
@@ -6,8 +6,8 @@ use super::super::audit::audit;
 use super::super::harness::*;
 use crate::{ConsumerStreamEvent, FailureKind, Outcome, Overflow, SettingsPatch};
 
-/// Time for which an item is held back for an idle consumer, after the item's consumer has crashed once while holding
-/// several items.
+/// Time for which a suspect item can be delivered only to an idle consumer. This value applies after the item's first
+/// crash: its consumer crashed while holding this item and others.
 const ISOLATION_MS: u64 = 20_000;
 const HOUR_MS: u64 = 60 * MINUTE;
 

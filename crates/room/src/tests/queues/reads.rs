@@ -87,7 +87,8 @@ fn listed_item_includes_its_metadata_and_state() {
     assert_eq!((five.group.as_deref(), five.attempts), (Some(&b"g"[..]), 0));
 }
 
-/// Checks that `read::item` finds exactly the listed items, with the same content. Returns their number.
+/// Checks that looking items up by number (`read::item`) finds exactly the items that listing the queue returns, with
+/// the same content. Returns the item count.
 fn check_lookups_match_listing(shard: &Shard) -> usize {
     let places = [ItemStatus::Ready, ItemStatus::InFlight, ItemStatus::Delayed, ItemStatus::Grouped];
     let listed: Vec<_> = places.into_iter().flat_map(|place| all(shard, place, 100)).collect();

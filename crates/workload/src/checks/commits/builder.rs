@@ -1,4 +1,4 @@
-//! Builds small valid histories of commits, which the tests of each check then falsify.
+//! Builds small valid histories of commits. The tests of each check then alter such a history to make it invalid.
 
 use super::timeline::Timeline;
 use crate::history::{
@@ -6,7 +6,7 @@ use crate::history::{
     FinalCommitRoomState, Listing, WatchMethod, WatchedBatch, WorkerDelivery, result_key,
 };
 
-/// Indexes of the commits in [`valid_history`].
+/// This constant and the next four are the indexes of the commits in [`valid_history`].
 pub const FIRST_ITEM: usize = 0;
 pub const FIRST_TRANSFER: usize = 1;
 pub const SECOND_TRANSFER: usize = 2;
@@ -14,7 +14,8 @@ pub const WORK: usize = 3;
 pub const REFUSED_WORK: usize = 4;
 pub const LEASE_MS: u64 = 1_000;
 
-/// Returns a history with one watcher of each method, one listing at revision 5, and these revisions:
+/// Returns a history that passes all checks. It has one `WatchRoom` watcher, one `WatchEntries` watcher, one listing of
+/// the entries at revision 5, and these revisions:
 ///
 /// | revisions | change |
 /// |---|---|
@@ -82,7 +83,7 @@ pub fn entry(key: &str, value: i64, revision: u64) -> Entry {
     Entry { key: key.to_owned(), value: Some(value), revision, create_revision: 0, version: 0, expire_time_ms: None }
 }
 
-/// Returns the batch of the commit that ends at revision `last`.
+/// Builds the batch in which a watcher receives `events`, all from one commit that ends at revision `last`.
 pub fn batch(last: u64, events: Vec<(u64, CommitEventKind)>) -> WatchedBatch {
     let event = |(revision, kind)| CommitEvent { revision, commit_revision: last, kind };
     WatchedBatch { cursor: last, times_ms: vec![0; events.len()], events: events.into_iter().map(event).collect() }

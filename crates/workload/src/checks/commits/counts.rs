@@ -1,5 +1,5 @@
-//! Counts the commits of a run, and how often the cases that the commit checks cover occurred, such as a failed
-//! condition or a lost lease.
+//! Counts the commits of a run. Also counts how often the run hit each case that the commit checks cover, such as a
+//! failed condition or a lost lease.
 
 use crate::checks::evidence::Outcomes;
 use crate::history::{Commit, CommitHistory, CommitReply};

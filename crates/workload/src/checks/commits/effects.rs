@@ -37,8 +37,9 @@ fn check_applied_commits_against_replies(timeline: &Timeline<'_>) -> Vec<String>
     found
 }
 
-/// Describes the first of a commit's conditions that did not hold. Conditions of single writes are also checked against
-/// the state before the commit. That is correct because no commit of the workload writes a key twice.
+/// Describes the first condition of an applied commit that did not hold, if any. Checks the conditions of the commit
+/// and those of its individual writes, all against the state before the commit. Earlier writes of the same commit
+/// cannot affect a write's condition, because no commit of the workload writes a key twice.
 fn violated_condition(timeline: &Timeline<'_>, applied: &AppliedCommit<'_>) -> Option<String> {
     let of_commit = applied.commit.conditions.iter().map(|(key, revision)| (key, *revision));
     let of_writes = applied.commit.writes.iter().filter_map(|write| match write {

@@ -1,4 +1,5 @@
-//! Checks that a listing or a snapshot has all writes of a commit or none of them.
+//! Checks that each listing of key-value entries, and each snapshot sent to a watcher, shows either all writes of a
+//! commit or none.
 
 use super::timeline::Timeline;
 use crate::history::Listing;

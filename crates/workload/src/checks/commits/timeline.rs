@@ -1,5 +1,5 @@
-//! Replays the commits that took effect. Each commit posts a message, so the room's messages at the end of a run
-//! identify those commits.
+//! Replays the commits that took effect. Each commit of the workload posts a message, so the room's messages at the end
+//! of a run show which commits took effect.
 
 use std::collections::BTreeMap;
 
@@ -68,7 +68,8 @@ impl<'a> Timeline<'a> {
                 CommitWrite::PostMessage => CommitEventKind::Posted { commit: Some(applied.number) },
                 CommitWrite::SendItem | CommitWrite::Ack(_) => continue,
             };
-            // Every commit of the workload has several writes, so each of its events names the commit's last revision.
+            // An event names its commit's last revision only if the commit took several revisions. Every commit of this
+            // workload has several writes, so every event names that revision.
             self.expected_events.push(CommitEvent { revision, commit_revision: applied.last, kind });
         }
         self.applied.push(applied);
@@ -86,7 +87,8 @@ impl<'a> AppliedCommit<'a> {
         (self.first..).zip(&self.commit.writes)
     }
 
-    /// Returns `None` unless the event is the message of a recorded commit.
+    /// Derives the revisions of a commit from the event of the message that the commit posted. Returns `None` if
+    /// `event` is not the message of a commit in `history`.
     fn from_message_event(history: &'a CommitHistory, event: &CommitEvent, time_ms: u64) -> Option<AppliedCommit<'a>> {
         let CommitEventKind::Posted { commit: Some(number) } = event.kind else { return None };
         let commit = history.commits.get(number)?;

@@ -1,7 +1,9 @@
-//! Checks that a watcher gets all its events of a commit once and in one batch, also across resumes.
+//! Checks that a watcher receives the events of each commit exactly once and in a single batch, even if it resumes its
+//! stream.
 //!
-//! The guarantee has exceptions for deleted history, for sessions and for queue counts. None applies here: the room
-//! keeps its whole history, the watchers use no session, and queue counts are not recorded.
+//! The guarantee has three exceptions: events that the room no longer stores, a session's own events, and events with a
+//! queue's item counts. None applies here: the room keeps its whole history, the watchers use no session, and the
+//! workload does not record item counts.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +26,8 @@ pub fn check(timeline: &Timeline<'_>) -> Vec<String> {
     found
 }
 
-/// Describes the first commit that is spread over two batches, or whose batch has a cursor before the commit's end.
+/// Describes the first commit that the watcher did not get whole. Either the commit's events are spread over two
+/// batches, or the batch's resume revision (`cursor`) is before the commit's last revision.
 fn find_commit_split_across_batches(watch: &CommitWatch) -> Option<String> {
     let mut batch_of_commit = BTreeMap::new();
     for (index, batch) in watch.batches.iter().enumerate() {
@@ -45,7 +48,8 @@ mod tests {
     use super::super::builder::*;
     use super::*;
 
-    /// Changes the watcher that uses WatchRoom. Its batch 1 has the commit with revisions 3 to 5.
+    /// Applies `change` to the events that the `WatchRoom` watcher received, and returns the violations that the check
+    /// then finds. The watcher's batch at index 1 holds the commit with revisions 3 to 5.
     fn violations_after_change_of_watch(change: impl FnOnce(&mut CommitWatch)) -> String {
         violations_after(check, |history| change(&mut history.watches[0]))
     }

@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::timeline::Timeline;
 use crate::history::{CommitEventKind, CommitWrite, Delivery, result_key};
 
-/// Checks that no commit acknowledged a delivery whose lease had expired, or whose item has a later delivery. The time
-/// of that later delivery does not matter, because an acknowledged item must not be delivered again either.
+/// Checks that no commit acknowledged a delivery whose lease had expired, or whose item was delivered again. A
+/// redelivery before the commit means that the lease had ended. A redelivery after the commit is also a violation,
+/// because the item was acknowledged.
 pub fn check_leases(timeline: &Timeline<'_>) -> Vec<String> {
     let deliveries: BTreeMap<_, _> =
         timeline.history.deliveries.iter().map(|received| (received.delivery, received)).collect();
@@ -18,8 +19,8 @@ pub fn check_leases(timeline: &Timeline<'_>) -> Vec<String> {
         if let Some((later, _)) = of_item.find(|(other, _)| **other != delivery) {
             found.push(format!("commit {number} acknowledged {delivery:?}, but a worker received {later:?}"));
         }
-        // Find the latest possible end of the lease. The room's clock never goes back, so the lease's start time is at
-        // most the time of the first commit that follows the lease in revision order.
+        // Find the latest possible end of the lease. Take the first commit whose revision is above the lease's
+        // revision. The room's clock never goes back, so the lease began no later than that commit's time.
         let latest_end_ms = deliveries.get(&delivery).and_then(|received| {
             Some(timeline.first_commit_ending_after(received.lease_revision)?.time_ms + received.lease_ms)
         });

@@ -4,9 +4,10 @@
 use crate::history::{History, Operation};
 
 pub struct RevisionBounds {
-    /// For each reply, in time order: its time, and the highest revision in any reply so far.
+    /// One pair for each reply, in time order. The pair holds the reply's time, and the highest room revision in this
+    /// reply or any earlier one.
     reached: Vec<(u64, u64)>,
-    /// One pair for each invocation, in time order. The pair holds the invocation's time, and the lowest room revision
+    /// One pair for each operation, in order of start time. The pair holds the start time, and the lowest room revision
     /// that this operation or any later one observed.
     found_later: Vec<(u64, u64)>,
 }
@@ -17,7 +18,8 @@ impl RevisionBounds {
         for operation in history.of_room(room).filter(|operation| operation.call.accesses_key_value_state()) {
             let (Some(answered), Some(revision)) = (operation.answered, operation.revision()) else { continue };
             reached.push((answered, revision));
-            // A write that created a revision saw the room at the previous revision, so subtract one.
+            // Record the revision at which the operation found the room. A write that created a revision found the room
+            // one revision earlier, so subtract one.
             found_later
                 .push((operation.invoked, revision.saturating_sub(operation.certainly_created_revision().into())));
         }

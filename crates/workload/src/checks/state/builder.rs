@@ -1,5 +1,5 @@
-//! Builds small histories of a single key for testing the checks of state. Operations are sequential, and the shard's
-//! clock stands still until an entry expires.
+//! Builds small histories of a single key, to test the checkers of key-value state. The operations run one after the
+//! other. The shard's clock advances only to let an entry expire.
 
 use super::writes::effect;
 use crate::checks::builder::HistoryBuilder;
@@ -45,7 +45,8 @@ impl StateBuilder {
         StateBuilder::default()
     }
 
-    /// Appends an acknowledged write and the change that it makes to the history. Does not check the write's condition.
+    /// Appends two things to the history: an acknowledged write, and the change that this write makes to its entry.
+    /// Does not check the write's condition.
     pub fn write(self, write: EntryWrite, revision: u64) -> StateBuilder {
         let changed = self.change(write.clone(), revision);
         let answer = match write.action {
@@ -62,25 +63,28 @@ impl StateBuilder {
         self
     }
 
-    /// Appends a write whose condition fails.
+    /// Appends to the history a write request that was refused because its condition failed.
     pub fn fail(self, write: EntryWrite, entry_revision: u64) -> StateBuilder {
         self.call(write, Outcome::ConditionFailed { entry_revision })
     }
 
-    /// Appends the entry change that `write` makes, but does not record the write itself as a client operation.
+    /// Appends to the history the entry change that `write` would cause. Does not record `write` itself as a client
+    /// operation.
     pub fn change(self, write: EntryWrite, revision: u64) -> StateBuilder {
         let kind =
             effect(&write, self.entry_at_revision(revision), revision, self.time_ms).expect("the write makes a change");
         self.push_change(kind, revision)
     }
 
-    /// Advances the shard's clock by one time to live, and appends the expiry of the entry.
+    /// Advances the shard's clock by the entry's time to live (`TTL_MS`), and records that the entry expired at
+    /// `revision`.
     pub fn expire(mut self, revision: u64) -> StateBuilder {
         self.time_ms += TTL_MS;
         self.push_change(ChangeKind::Expired, revision)
     }
 
-    /// Appends a get at `revision` that returns the entry written at `entry_revision`, or no entry.
+    /// Adds a get to the history, answered at the room revision `revision`. The get returns the entry that was written
+    /// at `entry_revision`, or no entry if that is `None`.
     pub fn get(self, revision: u64, entry_revision: Option<u64>) -> StateBuilder {
         self.read(Call::GetEntry { key: KEY.to_owned() }, revision, entry_revision)
     }
@@ -91,7 +95,8 @@ impl StateBuilder {
         self.read(Call::ListEntries { prefix: prefix.to_owned() }, revision, entry_revision)
     }
 
-    /// Adds a correct watcher of all keys. Its snapshot arrives before the first operation.
+    /// Adds a watcher of all keys that misses nothing. It receives a snapshot at `snapshot_revision`, and then every
+    /// change up to `complete_to`. The snapshot arrives before the first operation of the history.
     pub fn watcher(mut self, snapshot_revision: u64, complete_to: u64) -> StateBuilder {
         let is_received = |change: &&EntryChange| (snapshot_revision + 1..=complete_to).contains(&change.revision);
         let changes = self.changes.iter().filter(is_received).cloned().collect();
@@ -101,7 +106,7 @@ impl StateBuilder {
         self
     }
 
-    /// Makes the room keep only the changes after `revision` at the end of the run.
+    /// Records that, by the end of the test run, the room has dropped all changes up to `revision` from its history.
     pub fn drop_changes_up_to(self, revision: u64) -> StateBuilder {
         StateBuilder { kept_after: revision, ..self }
     }

@@ -1,9 +1,9 @@
 //! Checks the invariant *a condition fails only if it does not hold*: the room may reject a conditional write only if
 //! its condition is false.
 //!
-//! The error of a failed condition reports the entry's revision, or that the entry was absent. It does not report the
-//! room's revision at that moment. The check therefore accepts the error if it is true at any revision that the room
-//! could have had during the call.
+//! The error of a failed condition reports the entry's revision, or that the entry was absent. The error does not say
+//! at which room revision the condition was checked. This check therefore accepts the error if its report matches the
+//! entry at any revision that the room could have had during the call.
 
 use super::bounds::RevisionBounds;
 use super::timeline::Timeline;
@@ -37,7 +37,8 @@ impl<'a> FailedCondition<'a> {
         })
     }
 
-    /// Describes the fact that contradicts the error, if there is one.
+    /// Checks whether the room was right to report that the write's condition failed. If not, describes the fact that
+    /// contradicts the room's error.
     fn contradiction(&self, timeline: &Timeline<'_>, bounds: &RevisionBounds) -> Option<String> {
         let (key, named) = (&self.write.key, self.entry_revision);
         if self.write.if_revision.is_none_or(|revision| revision == named) {
@@ -59,11 +60,13 @@ impl<'a> FailedCondition<'a> {
         Some(format!("{replaced_by} came before"))
     }
 
-    /// Returns the entry that must have expired for this write's condition to fail as it did.
+    /// If the write's condition failed because the entry was absent, returns the stored entry whose expiry is the only
+    /// explanation.
     ///
-    /// If the error reports an absent entry, but the history shows an entry under that key during the whole call, then
-    /// that entry must have expired. If several entries followed one another under the key, only the last one can have
-    /// expired. Had an earlier one expired, the write that replaced it would have recorded the expiry first.
+    /// The error may report an absent entry although the history shows an entry under that key during the whole call.
+    /// That entry must then have expired. If the key was overwritten during the call, only the last entry can have
+    /// expired. An expiry of an earlier entry would appear in the history, because the write that replaced the entry
+    /// would have recorded it.
     pub fn entry_that_must_have_expired<'t>(
         &self,
         timeline: &Timeline<'t>,

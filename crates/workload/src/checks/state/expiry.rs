@@ -1,9 +1,9 @@
-//! Checks *an expired entry is gone for all readers at once*.
+//! Checks the invariant *an expired entry is gone for all readers at once*.
 //!
-//! Once a read or a write condition has found that a stored entry is gone, no later read or condition may see that
-//! entry. The entry's next change must then be its expiry, not a renewal. Measured on the shard's clock, an entry must
-//! not expire before its expiry time. From its expiry time on, the entry can only expire: it must not be replaced or
-//! deleted.
+//! An expired entry stays in storage for a while, but counts as absent. Once a read or a write's condition has found it
+//! absent, no later read or condition may see it. The entry's next recorded change must then be its expiry, not a
+//! renewal. That expiry must not come before the entry's expiry time on the shard's clock. From that time on, no change
+//! may replace or delete the entry.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::history::{ChangeKind, Entry, EntryChange, History};
 struct FirstExpiryObservation<'a> {
     entry: &'a Entry,
     answered: u64,
-    /// Description of the read or the write.
+    /// Description of the operation that got this reply: a read, or a write whose condition failed.
     reader: String,
 }
 

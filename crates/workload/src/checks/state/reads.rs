@@ -2,7 +2,8 @@
 //! exactly the entries that were stored at the revision of that read.
 //!
 //! The exception is an entry with a time to live. A read may lack such an entry, because reads hide an expired entry
-//! even before the room has recorded its removal. [`expiry`](super::expiry) checks the consequences of such a read.
+//! even before the room has recorded its removal. [`expiry`](super::expiry) checks that no later read sees the entry
+//! again.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -80,8 +81,8 @@ impl<'a> Read<'a> {
         }
     }
 
-    /// Returns, for each selected key, the entry that the read returned and the entry that was stored at the read's
-    /// revision. Leaves out the keys whose latest change is not known.
+    /// Returns, for each key that the read covers, the entry that the read returned and the entry that was stored at
+    /// the read's revision. Leaves out a key if the history does not show its last change up to that revision.
     pub fn returned_and_stored_entries(&self, timeline: &Timeline<'a>) -> Vec<(Option<&'a Entry>, Option<&'a Entry>)> {
         let entries = self.entries;
         let keys: BTreeSet<&str> = timeline.keys().chain(entries.iter().map(|entry| entry.key.as_str())).collect();

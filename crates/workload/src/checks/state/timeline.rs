@@ -1,5 +1,5 @@
-//! Collects the known changes of a room's entries: those that the room keeps at the end of the run, and older ones that
-//! watchers received.
+//! Collects the known changes of a room's key-value entries. The changes come from two sources: the room's change
+//! history at the end of the run, and, for older changes, the events that watchers received.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -23,8 +23,9 @@ impl<'a> Timeline<'a> {
         let kept = &history.endings[room].entry_changes;
         let mut changes: BTreeMap<u64, &EntryChange> =
             kept.changes.iter().map(|change| (change.revision, change)).collect();
-        // The test read `kept` at the end of the run, so `kept` counts as complete for all revisions after
-        // `after_revision`. If a client saw a change in that range that `kept` lacks, the cluster has lost the change.
+        // `kept` is the room's own change history, which the test read at the end of the run. It must therefore hold
+        // every change after `after_revision`. If a client saw a change in that range that `kept` lacks, the cluster
+        // has lost the change.
         let mut ranges = vec![(kept.after_revision, u64::MAX)];
         for span in history.watches_of_room(room).flat_map(|watch| &watch.spans) {
             for change in span.changes.iter().filter(|change| change.revision <= kept.after_revision) {
@@ -50,7 +51,7 @@ impl<'a> Timeline<'a> {
         after >= to || self.complete.iter().any(|range| range.0 <= after && to <= range.1)
     }
 
-    /// Returns the entry that is stored under a key at a revision. It may have expired already.
+    /// Returns the entry that is stored under a key at a revision, even if the entry's time to live had ended by then.
     pub fn stored_at(&self, key: &str, revision: u64) -> Result<Option<&'a Entry>, UnknownChanges> {
         let latest = self.by_key.get(key).and_then(|changes| changes.range(..=revision).next_back());
         let latest = latest.map(|(_, change)| *change);

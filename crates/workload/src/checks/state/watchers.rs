@@ -2,9 +2,9 @@
 //! its key prefix, in order, from its snapshot up to its latest cursor. This also holds if the watcher resumes its
 //! stream.
 //!
-//! A snapshot must not be older than any reply that arrived before the watcher opened its stream. A watcher may get a
-//! gap only if the room has dropped changes that the watcher needed. [`reads`](super::reads) checks the entries in
-//! snapshots.
+//! A snapshot's revision must be at least the revision of every reply that any client got before the watcher opened its
+//! stream. A watcher may get a gap (a notice of skipped changes) only if the room has deleted changes that the watcher
+//! needed. [`reads`](super::reads) checks the entries in snapshots.
 
 use super::bounds::RevisionBounds;
 use super::format_or_say_nothing;
@@ -37,7 +37,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
     found
 }
 
-/// Describes the first position at which the changes that a watcher received differ from those of the room.
+/// Compares the changes that a watcher received with the changes that the room recorded, and describes the first
+/// difference.
 fn first_difference(timeline: &Timeline<'_>, span: &WatchSpan) -> Option<String> {
     let expected: Vec<&EntryChange> = timeline
         .changes
@@ -61,8 +62,8 @@ mod tests {
         StateBuilder::begin().write(put(1), 2).write(delete(), 4).write(with_ttl(put(2)), 6).expire(8)
     }
 
-    /// Builds a history with a correct watcher, applies `edit` to the watcher's only snapshot and the changes that
-    /// follow it, and returns the number of violations.
+    /// Builds a history in which one watcher correctly sees one snapshot and the changes after it. Lets `edit` alter
+    /// what the watcher saw, and returns the number of violations that the checker then finds.
     fn violations_after(builder: StateBuilder, edit: impl FnOnce(&mut WatchSpan)) -> usize {
         let mut history = builder.end();
         edit(&mut history.watches[0].spans[0]);

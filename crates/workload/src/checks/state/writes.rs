@@ -1,9 +1,9 @@
-//! Checks the invariant *each change of an entry comes from one write*.
+//! Checks the invariant *each change of a key-value entry comes from exactly one write*.
 //!
-//! Each acknowledged write must match the change at the write's revision. The write's condition, sum, version and
-//! expiry time must be consistent with the previous change of the entry. Every other change must be an expiry, or must
-//! match a separate write whose outcome is unknown. So no acknowledged write is lost, no refused write has an effect,
-//! and no write is applied twice.
+//! Each acknowledged write must match the change at the write's revision. The write's condition, the resulting version
+//! and expiry time, and the sum that an add returns must be consistent with the previous change of the entry. Every
+//! remaining change must be an expiry, or must match a write whose outcome is unknown. No two changes may match the
+//! same write. So no acknowledged write is lost, no refused write has an effect, and no write is applied twice.
 
 use std::collections::BTreeSet;
 
@@ -30,8 +30,9 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
         acknowledged.extend(operation.revision().filter(|_| operation.certainly_created_revision()));
     }
     let mut unknown: Vec<Write<'_>> = writes.iter().copied().filter(|(operation, _)| operation.is_unknown()).collect();
-    // Try conditional writes first when matching changes to writes. A conditional delete can explain only one change.
-    // An unconditional delete is better saved, because it can explain any later deletion.
+    // The loop below looks for the write that caused each change, and uses each write only once. Try conditional writes
+    // first, because a conditional delete matches only one specific change. An unconditional delete then remains
+    // available to match any later deletion.
     unknown.sort_by_key(|(_, write)| write.if_revision.is_none());
     for change in timeline.changes.values() {
         if change.kind == ChangeKind::Expired || acknowledged.contains(&change.revision) {
@@ -56,8 +57,8 @@ pub fn check(history: &History, room: usize) -> Vec<String> {
 fn check_acknowledged_write(timeline: &Timeline<'_>, operation: &Operation, write: &EntryWrite) -> Option<String> {
     let revision = operation.revision()?;
     if !operation.certainly_created_revision() {
-        // The write is a delete that found no entry. Such a delete still removes an expired entry, so the key must have
-        // no stored entry afterwards.
+        // The write is a delete that found no entry. If an expired entry was still in storage, the delete has removed
+        // it. Either way, the key must have no stored entry afterwards.
         let stored = timeline.stored_at(&write.key, revision).ok().flatten();
         let is_valid = stored.is_none() && write.if_revision.unwrap_or(0) == 0;
         return (!is_valid)
@@ -84,7 +85,8 @@ fn explains(write: &EntryWrite, previous: Option<&Entry>, change: &EntryChange) 
         && effect(write, previous, change.revision, change.time_ms).as_ref() == Some(&change.kind)
 }
 
-/// Returns the change that a write makes at this revision and time if its condition holds; `None` if it makes none.
+/// Returns the change that `write` makes when it is applied at `revision` and `time_ms`, or `None` if it changes
+/// nothing. Assumes that the write's condition holds.
 pub(super) fn effect(write: &EntryWrite, previous: Option<&Entry>, revision: u64, time_ms: u64) -> Option<ChangeKind> {
     let new_expire_time_ms = write.ttl_ms.map(|ttl_ms| time_ms + ttl_ms);
     let (value, expire_time_ms) = match (write.action, previous) {
@@ -104,8 +106,8 @@ pub(super) fn effect(write: &EntryWrite, previous: Option<&Entry>, revision: u64
     }))
 }
 
-/// Describes a change of an entry that no write explains. If a put or add would have produced the same value, the
-/// description names that write.
+/// Builds the violation message for an entry change that matches no write in the history. If a put or add would have
+/// produced the same value, the message names that write.
 fn describe_unexplained_change(writes: &[Write<'_>], previous: Option<&Entry>, change: &EntryChange) -> String {
     let value = change.entry().and_then(|entry| entry.value);
     let previous_value = previous.and_then(|previous| previous.value).unwrap_or(0);

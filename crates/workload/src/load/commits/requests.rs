@@ -85,8 +85,8 @@ fn classify(result: Result<CommitResponse, ClientError>) -> CommitReply {
     }
 }
 
-/// Builds the request for one write of a commit. `number` is the commit's number, which becomes the body of a message
-/// or item.
+/// Builds the request for one write of a commit. `number` identifies the commit, and becomes the body of a posted
+/// message or a sent item.
 fn write_request(write: &CommitWrite, number: usize) -> commit_write::Kind {
     use commit_write::Kind;
     let body = Bytes::from(number.to_string());

@@ -1,6 +1,6 @@
 //! Actors that transfer amounts between accounts, and an actor that lists the accounts meanwhile.
 //!
-//! An account is an entry whose value is its balance. An absent account has the balance 0.
+//! An account is a key-value entry whose value is the account's balance. A missing entry counts as the balance 0.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ const MAX_AMOUNT: usize = 100;
 /// Percentage of transfers that reuse the balances from the actor's previous listing of the accounts. Those balances
 /// may be outdated, so the conditions of these commits often fail.
 const OLD_LISTING_PERCENT: usize = 25;
-/// Maximum random delay between an actor's timer tick and its listing of the accounts. The transfers that start at the
-/// same tick take about this long.
+/// Maximum random delay between an actor's timer tick and the moment when it lists the accounts. A money transfer that
+/// another actor starts at the same tick takes about this long.
 const MAX_LISTING_DELAY: Duration = Duration::from_millis(20);
 
 pub async fn transfer_by_calls(mut actor: Actor) {
@@ -56,10 +56,12 @@ pub async fn list_during_transfers(mut actor: Actor) {
     }
 }
 
-/// Usually refreshes `accounts`, and then builds a transfer that requires two of them to be unchanged.
+/// Builds a commit that transfers an amount between two accounts, on the condition that both are unchanged. Usually
+/// reads `accounts` afresh first, but sometimes keeps the outdated values.
 ///
-/// The first account's revision is a condition of the commit. The second account's revision is a condition of the last
-/// write. If only that condition fails, the room has to undo the two writes before it.
+/// The commit as a whole has the condition that the first account's revision is unchanged. The same condition for the
+/// second account is attached to the last of the commit's three writes. If only the second condition fails, the room
+/// has to undo the first two writes.
 async fn next_transfer(actor: &mut Actor, accounts: &mut Vec<Entry>) -> Commit {
     if actor.dice.roll(100) >= OLD_LISTING_PERCENT
         && let Some(listed) = list_accounts(actor).await

@@ -1,7 +1,7 @@
 //! Actors that watch the room to which all commits go, and record which events arrive in which batch.
 //!
-//! Streams reconnect automatically. A watcher also leaves at random and resumes from its cursor a few turns later, so
-//! that the server reads the missed commits from storage.
+//! Streams reconnect automatically. A watcher also closes its stream at random, and resumes from its last revision a
+//! little later. This makes the server read the missed commits from storage.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::load::actor::{ANSWER_WITHIN, Actor};
 use crate::load::reply::indicates_lost_revision;
 use crate::load::state::{records, wait_until_state_is_served};
 
-/// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
+/// Time for which a broken stream tries to reconnect automatically. After this time, the actor opens a new stream.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
 /// Chance in percent that a watcher closes its stream after receiving an update.
 const LEAVE_PERCENT: usize = 8;
@@ -85,7 +85,8 @@ fn entries_request(after_revision: u64) -> WatchEntriesRequest {
     WatchEntriesRequest { parent: ROOM_NAME.to_owned(), after_revision, ..Default::default() }
 }
 
-/// Opens a stream and records its updates in the watch with this index, until the stream ends or the watcher leaves.
+/// Opens a stream and records its updates in `watches[index]` of the run's history. Returns when the stream ends, or
+/// when the watcher closes it at random.
 async fn listen(actor: &mut Actor, index: usize, request: impl Resumable) -> Result<(), ClientError> {
     let mut stream = EventStream::open(&actor.client, request).await?.reconnecting(RECONNECT_FOR);
     actor.recorder.update_commits(|history| {
@@ -105,8 +106,8 @@ async fn listen(actor: &mut Actor, index: usize, request: impl Resumable) -> Res
     Ok(())
 }
 
-/// Records one element of a stream. `parts` collects the entries of a snapshot that arrives in several parts. Returns
-/// the snapshot once it is complete.
+/// Records one response of a watch stream. `parts` collects the entries of a snapshot that arrives in several parts.
+/// Returns the snapshot once it is complete.
 fn record_update(watch: &mut CommitWatch, parts: &mut Vec<Entry>, update: Update) -> Option<Listing> {
     let events = match update.kind {
         UpdateKind::Events(batch) => batch.events().map_err(|error| format!("events that cannot be read: {error}")),
@@ -139,7 +140,7 @@ fn record_update(watch: &mut CommitWatch, parts: &mut Vec<Entry>, update: Update
     snapshot
 }
 
-/// Returns the snapshot if `part` is its last part.
+/// Adds the entries of `part` to `parts`. Returns the complete snapshot if `part` is the last part.
 fn add_snapshot_part(parts: &mut Vec<Entry>, part: &v1::EntrySnapshot, revision: u64) -> Option<Listing> {
     if part.part == 0 {
         parts.clear();
@@ -148,8 +149,8 @@ fn add_snapshot_part(parts: &mut Vec<Entry>, part: &v1::EntrySnapshot, revision:
     (!part.more).then(|| Listing { revision, entries: std::mem::take(parts), ..Listing::default() })
 }
 
-/// Converts a posted message or a write of a state entry to its time and its record for the history. Returns `None` for
-/// any other event.
+/// Converts an event to the record that the test's history stores, and returns the record with the event's time.
+/// Returns `None` unless the event is a posted message or a write of a state entry.
 fn commit_event(event: &v1::Event) -> Option<(u64, CommitEvent)> {
     let kind = match event.kind.as_ref()? {
         Kind::Message(message) => CommitEventKind::Posted { commit: commit_number_in(&message.body) },

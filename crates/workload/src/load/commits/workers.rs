@@ -1,9 +1,11 @@
-//! Workers that receive an item, and then commit its result, the next item and the acknowledgement together.
+//! Workers that receive a queue item and then make one commit. The commit stores the item's result, sends a new item,
+//! and acknowledges the received item.
 //!
-//! A worker also commits without a lease on purpose, in two ways:
+//! A worker sometimes deliberately commits a delivery whose lease is no longer valid, in two ways:
 //!
-//! - It holds some deliveries until their leases have expired.
-//! - When it receives an item that was delivered before, it first commits with the id of the previous delivery.
+//! - It keeps some deliveries until their leases have expired, and only then commits.
+//! - When it receives an item that was delivered before, it first tries to commit with the outdated id of the previous
+//!   delivery.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,11 +21,12 @@ use crate::load::state::wait_until_state_is_served;
 
 /// The shortest lease that the API allows.
 const LEASE: Duration = Duration::from_secs(1);
-/// Number of items in the queue. Each processed item is replaced by one new item.
+/// Number of items in the queue. It stays constant, because a worker sends one new item for each item that it
+/// processes.
 const ITEMS: usize = 4;
 /// Percentage of deliveries that a worker holds for longer than their lease.
 const LATE_PERCENT: usize = 12;
-/// Maximum time by which a worker deliberately exceeds a lease.
+/// Maximum time for which a worker deliberately holds a delivery after its lease has expired.
 const MAX_LATENESS: Duration = Duration::from_millis(500);
 
 /// Sends the workers' first items in one commit, and retries until the commit succeeds. A retry after an unknown

@@ -15,10 +15,10 @@ use crate::history::{Answer, Call, EntryAction, EntryWrite};
 use crate::load::actor::{Actor, Attached};
 use crate::load::reply::{CallResult, revision_from_error};
 
-/// The revision and the answer of a successful request.
+/// The revision that a successful request returned, and the rest of its reply as the history records it.
 type Reply = (u64, Answer);
 
-/// The way in which a request is sent.
+/// The way in which a request is sent: through a session, or as a unary call.
 #[derive(Clone, Copy)]
 pub enum Route<'a> {
     Session(&'a Attached),
@@ -85,8 +85,9 @@ pub async fn list(actor: &Actor, route: Route<'_>, prefix: &str) -> CallResult<R
         .await
 }
 
-/// Sends a request. If a unary call is sent twice, the second result counts only if it is a success or a failed
-/// condition. Any other error says nothing about the first attempt, which may have taken effect.
+/// Sends a request. A unary call may be sent a second time. The second result is returned only if it is a success or a
+/// failed condition. After any other error the first result is returned, because that error does not show whether the
+/// first attempt took effect.
 async fn send<R>(actor: &Actor, route: Route<'_>, request: R) -> Result<R::Response, ClientError>
 where
     R: Framed + Clone,

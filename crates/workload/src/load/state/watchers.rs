@@ -1,7 +1,8 @@
 //! Actors that watch a room's state, through a gRPC stream or through a session's subscription.
 //!
-//! Streams reconnect automatically. A watcher also leaves at random. It then starts again from a snapshot, or resumes
-//! from its cursor, sometimes so much later that the room no longer keeps the changes that it missed.
+//! Streams reconnect automatically. A watcher also disconnects on purpose at random times. It then starts again from a
+//! snapshot, or resumes after the last revision that it saw. Sometimes it stays away so long that the room no longer
+//! keeps the changes that it missed.
 
 use std::time::Duration;
 
@@ -15,14 +16,15 @@ use crate::load::actor::Actor;
 use crate::load::recorder::Watching;
 use crate::load::reply::indicates_lost_revision;
 
-/// Time for which a stream tries to reconnect automatically, after which the actor opens a new one.
+/// Time for which a broken stream tries to reconnect automatically. After this time, the actor opens a new stream.
 const RECONNECT_FOR: Duration = Duration::from_secs(10);
-/// Chance in percent that a watcher disconnects after an update. The watcher on a gRPC stream disconnects less often
-/// than the one in a session. The checker relies on the stream's watcher for the changes that the room no longer keeps.
+/// Chance in percent that the watcher with a dedicated gRPC stream disconnects after an update. The chance is lower
+/// than for the watcher in a session, because this watcher should miss few changes. The checker takes from it the
+/// changes that the room no longer retains.
 const STREAM_LEAVE_PERCENT: usize = 3;
 const SESSION_LEAVE_PERCENT: usize = 7;
-/// Length of a long pause in which a watcher is disconnected, in ticks of the watcher's pacing timer. A room has about
-/// one change per tick.
+/// Time for which a watcher stays disconnected during a long pause, in ticks of the timer that paces the watcher. A
+/// room's entries change about once per tick.
 const LONG_ABSENCE_TURNS: u64 = 2 * FEW_CHANGES;
 
 /// Watches all entries through a dedicated gRPC stream.
@@ -118,14 +120,14 @@ impl Watcher {
 #[derive(Default)]
 struct Position {
     prefix: &'static str,
-    /// `None` until the first snapshot is complete.
+    /// Revision up to which the watcher has received all changes. `None` until the first snapshot is complete.
     cursor: Option<u64>,
     /// Time at which the current stream was opened.
     opened: u64,
     /// The revision after which the stream skipped changes (a gap). Set until the snapshot that follows the gap has
     /// arrived.
     gap_after: Option<u64>,
-    /// The entries of the snapshot that is arriving.
+    /// The entries received so far of a snapshot that arrives in several parts.
     parts: Vec<Entry>,
 }
 
@@ -190,7 +192,8 @@ mod tests {
         Update { revision: cursor, kind: UpdateKind::Events(EventBatch::of(&[event])) }
     }
 
-    /// Returns a snapshot part with one entry. Only the last part (`more` is false) carries a revision to resume from.
+    /// Returns one part of a multi-part snapshot of the key-value state. The part holds one entry. Only the last part
+    /// (`more` is false) carries a revision to resume from.
     fn snapshot_part(revision: u64, part: u32, more: bool) -> Update {
         let snapshot = v1::EntrySnapshot { entries: vec![v1::Entry::default()], part, more };
         event(if more { 0 } else { revision }, revision, Kind::EntrySnapshot(snapshot))

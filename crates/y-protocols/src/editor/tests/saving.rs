@@ -1,5 +1,5 @@
-//! Tests how the gateway handles updates that the room rejects, or can save only partly or only later, and how it tells
-//! the editor.
+//! Tests updates that the room rejects, saves only in part, or can save only later. Checks what the gateway does with
+//! each such update, and what it tells the editor.
 
 use super::super::saving::{HOLES, MAX_REASONS, MORE_LEFT_OUT, UPGRADED};
 use super::*;
@@ -95,8 +95,8 @@ fn value_too_large_for_old_hosts_is_saved_after_the_cluster_upgrade() {
             harness.refuse(sequence, ApiError::too_large("update", 512 << 10, 600 << 10));
         }
         assert_eq!(harness.told(), [Dialect::YWebsocket.denied(UPGRADED)], "nothing is deleted in the editor");
-        // Make another edit, which depends on the unsaved picture. The room refuses the edit with NEED_SYNC, but the
-        // gateway must neither start a new sync nor close the connection.
+        // Make another edit, which depends on the oversized picture that the room has not stored. The room refuses the
+        // edit with NEED_SYNC, but the gateway must neither start a new sync nor close the connection.
         harness.hear(Message::Update(&SECOND));
         let pushes = harness.pushes();
         harness.refuse(pushes[0], ApiError::need_sync());
@@ -130,8 +130,8 @@ fn later_edits_are_saved_once_the_user_deletes_a_value_too_large_for_old_hosts()
     let pushes = harness.pushes();
     harness.refuse(pushes[0], ApiError::need_sync());
     assert_eq!(harness.told(), [plain.sync_step_1(&[0])]);
-    // Send the editor's sync step 2 after the user deleted the picture. The step 2 has a garbage-collected block in
-    // place of the picture, followed by the text that the user typed later.
+    // The user has deleted the oversized picture, and the editor now sends its sync step 2. The step 2 has a
+    // garbage-collected block in place of the picture, followed by the text that the user typed later.
     harness.hear(Message::SyncStep2(&[1, 2, 1, 0, 0, 1, 4, 1, 1, b't', 1, b'b', 1, 1, 1, 0, 1]));
     let pushes = harness.pushes();
     harness.answer(pushes[0], pushed());
@@ -147,7 +147,8 @@ fn gateway_asks_editor_to_resend_edits_once_their_missing_dependencies_arrive() 
         harness.hear(Message::SyncStep1(&[0])).live();
         harness.frames();
         harness.told();
-        // Build an update with a clock gap: client 1 has "a", a skipped clock and then "c". Client 2 has "x".
+        // Build an update with a clock gap: Yjs client 1 inserts "a", skips one clock value, and inserts "c". Client 2
+        // inserts "x".
         let rest = [10, 1, 0x84, 1, 1, 1, b'c'];
         let hole = [&[2, 1, 2, 0, 4, 1, 1, b't', 1, b'x', 3, 1, 0, 4, 1, 1, b't', 1, b'a'], &rest[..], &[0]].concat();
         harness.hear(Message::SyncStep2(&hole));
@@ -257,8 +258,8 @@ fn deleting_content_retries_rejected_updates_at_most_once_per_ping_interval() {
     let pushes = harness.pushes();
     harness.refuse(pushes[0], full());
     assert_eq!(harness.told(), Vec::<Vec<u8>>::new(), "the editor does not count its answer");
-    // The retry failed, because the document is still full. Further deletions must not trigger another retry before the
-    // next ping.
+    // The gateway retried the refused update, and the retry failed because the document is still full. Further
+    // deletions must not trigger another retry before the next ping.
     for _ in 0..3 {
         assert_eq!(delete(&mut harness), std::slice::from_ref(&durable));
     }

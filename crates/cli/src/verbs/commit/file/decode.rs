@@ -38,7 +38,7 @@ fn utf16(bytes: &[u8], code_unit: fn([u8; 2]) -> u16) -> Result<String> {
     text.context("starts as UTF-16, but is not valid UTF-16; save the file as UTF-8")
 }
 
-/// A JSON value in which no object has the same key twice.
+/// Deserialization target that only checks a JSON value. Deserializing fails if any object has the same key twice.
 struct UniqueKeys;
 
 impl<'de> Deserialize<'de> for UniqueKeys {

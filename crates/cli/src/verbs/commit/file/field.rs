@@ -1,7 +1,7 @@
 //! Reads typed values from parsed JSON by the rules of protobuf JSON.
 //!
-//! The errors of serde's derived deserializers do not name the list index or the field of a wrong value. Each [`Field`]
-//! therefore carries its path, and adds the path to its errors.
+//! When one of serde's derived deserializers rejects a value, its error does not say in which field or at which list
+//! index the value is. Each [`Field`] therefore carries its path, and adds the path to its errors.
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
@@ -49,7 +49,8 @@ impl<'a> Field<'a> {
         Ok(fields)
     }
 
-    /// Reads an object that must set exactly one of the fields in `kinds`, with the function for that field.
+    /// Reads an object that must set exactly one of the fields named in `kinds`. Parses that field with the function
+    /// that `kinds` lists for it.
     pub fn one_of<T, const N: usize>(&self, kinds: [(&str, Reader<T>); N]) -> Result<T> {
         let names = kinds.map(|(name, _)| name);
         let fields = self.fields(names)?;
@@ -108,8 +109,8 @@ impl<'a> Field<'a> {
         self.integer(0..=u64::MAX)
     }
 
-    /// Reads standard base64 with padding, as protobuf libraries write it. Accepting more variants would let more plain
-    /// text pass as base64 by mistake. `advice` ends the error message.
+    /// Reads standard base64 with padding, as protobuf libraries write it. Other variants of base64 are rejected, so
+    /// that less plain text is mistaken for base64. `advice` is appended to the error message.
     pub fn base64(&self, advice: &str) -> Result<Bytes> {
         let bytes = self.value.and_then(Value::as_str).and_then(|text| STANDARD.decode(text).ok());
         bytes.map(Bytes::from).ok_or_else(|| self.error(format!("must be base64 with padding; {advice}")))
@@ -151,7 +152,7 @@ impl<'a> Field<'a> {
     }
 }
 
-/// A function that converts a field to a part of the request.
+/// A function that converts one JSON field of a commit file into a part of the commit request.
 pub type Reader<T> = fn(&Field<'_>) -> Result<T>;
 
 fn snake_case(camel_case: &str) -> String {

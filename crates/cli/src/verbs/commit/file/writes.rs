@@ -147,8 +147,8 @@ fn parse_push_update(push: &Field<'_>) -> Result<Kind> {
     }))
 }
 
-/// Reads the content of an entry, item or message from the one field that is set. Without any of the three fields, the
-/// content is empty. The media types are those of the flags `--text`, `--json` and `--file`.
+/// Reads the content of an entry, item or message from whichever of `text`, `json` and `base64` is set. If none is set,
+/// the content is empty. The three fields get the same media types as the flags `--text`, `--json` and `--file`.
 fn content(text: &Field<'_>, json: &Field<'_>, base64: &Field<'_>) -> Result<Content> {
     const ADVICE: &str = r#"for plain text, use the field "text" instead"#;
     const CONFLICT: &str = "the content is given twice; use only one of text, JSON and base64";

@@ -13,8 +13,9 @@
 //! are therefore consistent, even if the document is compacted meanwhile. Between steps, the reader holds only its
 //! positions and a small read-ahead buffer.
 //!
-//! At the start, the reader reads each document and queue of the room once. After the start, it usually needs one read
-//! per 64 updates of a document. If the updates of very many documents are interleaved, it needs one read per update.
+//! When it starts, the reader makes one storage read for each document and queue of the room. Afterwards, it usually
+//! fetches 64 updates of a document with one read. If the updates of very many documents are interleaved, it needs one
+//! read per update.
 
 mod documents;
 mod entries;
@@ -45,13 +46,14 @@ use documents::Documents;
 use entries::EntryChangeReader;
 
 pub struct History {
-    /// The room's revision when the subscriber began to catch up. Events after this revision are not read from storage.
+    /// The room's revision when the subscriber began to catch up. The catch-up reads stored events only up to this
+    /// revision.
     upto: Revision,
     /// All events up to this revision have been read from storage and added to the subscriber's send buffer.
     read_to: Revision,
-    /// Revision up to which the room has discarded its records of created, renamed and deleted documents. The
-    /// subscriber must be told of this gap. `None` if the subscriber missed no discarded record, or has already been
-    /// told.
+    /// Revision up to which the room has discarded its records of document creations, renames and deletions. If the
+    /// subscriber has missed some of these records, it must be told of the gap. `None` if it missed none, or has
+    /// already been told.
     forgotten: Option<Revision>,
     messages: Option<Messages>,
     changes: VecDeque<StoredDocumentChange>,
@@ -62,7 +64,7 @@ pub struct History {
 
 struct Messages {
     waiting: VecDeque<StoredMessage>,
-    /// Messages up to this revision were read from storage.
+    /// The revision up to which messages have been read from storage.
     read_to: Revision,
 }
 
@@ -98,7 +100,7 @@ impl View<'_> {
 }
 
 impl History {
-    /// Starts reading the history from `after` to the room's current revision.
+    /// Starts reading the room's stored events that follow the revision `after`, up to the room's current revision.
     pub fn begin(at: &FeedContext, topics: &Topics, after: Revision) -> Result<History, Fault> {
         let view = View::of(at);
         let (tables, group, room) = (view.tables(), view.group(), at.room);
@@ -198,8 +200,8 @@ impl History {
         Ok(())
     }
 
-    /// Returns the source (messages, a document, and so on) whose next event comes first, with the revision of that
-    /// event. For a document, the revision is only a lower bound.
+    /// Returns the source of stored events, such as the message log or a document, whose next event has the lowest
+    /// revision. Also returns that revision, which for a document is only a lower bound.
     fn turn(&self) -> Option<(Revision, StoredEventSource)> {
         let change = self.changes.front().map(|change| (change.revision, StoredEventSource::Change));
         let document =

@@ -19,8 +19,8 @@ pub struct Topics {
 }
 
 impl Topics {
-    /// Selects the named topics, and checks that the caller has the permission for each. If none is named, selects all
-    /// topics that the caller's claims allow.
+    /// Selects the topics in `named`, and checks that the caller has the permission for each. If `named` is empty,
+    /// selects all topics for which the caller has permission.
     pub fn of(claims: &Claims, named: &[Topic]) -> Result<Topics, Fault> {
         if named.is_empty() {
             return Ok(Topics {
@@ -68,8 +68,8 @@ impl Topics {
         topics.iter().map(topic).collect()
     }
 
-    /// True if the subscriber should receive an event with this subject. Always false for participant events, which
-    /// reach the subscriber through a separate channel.
+    /// True if the subscriber should receive an event with this subject. Always false for events about participants,
+    /// which reach the subscriber through a separate channel.
     pub fn want(&self, about: &EventSubject, claims: &Claims) -> bool {
         match about {
             EventSubject::Document(path) => self.documents && claims.may_open_document(path),

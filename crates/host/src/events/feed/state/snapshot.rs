@@ -25,9 +25,10 @@ use crate::shard::broken;
 use crate::shard::tables::SnapshotTables;
 use crate::state::reads;
 
-/// Time without a read after which the store's snapshot is released.
+/// The RocksDB snapshot is released if the watcher reads nothing from it for this long.
 const IDLE_LIMIT: Duration = Duration::from_secs(60);
-/// Longest time for which the store's snapshot is held. It allows 1 GiB of entries to be read at 300 KB/s.
+/// Longest time for which the store's snapshot is kept open. This is long enough for a watcher to read 1 GiB of entries
+/// at 300 KB/s.
 const TOTAL_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// A RocksDB snapshot and the time at which it will be released; `None` after the release.
@@ -35,7 +36,7 @@ type Held = Mutex<Option<(Arc<dyn EngineView>, Instant)>>;
 
 pub struct Snapshot {
     held: Arc<Held>,
-    /// Dropping this guard cancels the timer task that would release `held`.
+    /// Dropping this guard cancels the timer task that releases the RocksDB snapshot in `held` after a timeout.
     _stop_timer: DropGuard,
     begun: Instant,
     revision: Revision,
@@ -70,8 +71,8 @@ impl Snapshot {
         self.parts_read > 0 && self.continue_after.is_none()
     }
 
-    /// Reads the next part of the watched entries, and returns it as an event. Returns `None` if the store's snapshot
-    /// has been released.
+    /// Reads the next page of the watched entries from the store's snapshot, and returns the page as an event. Returns
+    /// `None` if that snapshot has already been released.
     pub fn next_part(&mut self, at: &FeedContext, selector: &KeySelector) -> Result<Option<EventBatch>, Fault> {
         let tables = {
             let mut held = self.held.lock();

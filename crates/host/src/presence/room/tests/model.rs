@@ -1,5 +1,5 @@
-//! Property test of presence: runs random operations on a room. Checks that watchers end up with the room's real
-//! participants, and that each participant expires on time after its last activity.
+//! Property test of presence: runs random operations on a room. Checks that watchers end up with the same list of
+//! participants as the room. Also checks that each participant expires one lease duration after its last activity.
 
 use std::collections::HashSet;
 
@@ -66,7 +66,7 @@ fn act() -> impl Strategy<Value = Act> {
 /// A watcher that joined late: its snapshot, and the changes published since it joined.
 #[derive(Debug)]
 struct LateWatcher {
-    /// Number of operations until the watcher takes its snapshot.
+    /// Number of test operations that remain before the watcher takes its snapshot.
     shown_in: usize,
     /// Changes published since the watcher joined.
     heard: Vec<Change>,
@@ -82,7 +82,8 @@ impl LateWatcher {
         }
     }
 
-    /// Applies the received changes to the snapshot, which may already include some of them.
+    /// Applies the changes that this watcher received to its snapshot of the participants, and returns the result. The
+    /// snapshot may already include some of the changes.
     fn end(mut self, room: &RoomPresence) -> Known {
         let mut known = self.known.take().unwrap_or_else(|| known(room.last_published(None)));
         for Change { kind, participant, .. } in self.heard {
@@ -107,7 +108,7 @@ fn known<'a>(participants: impl Iterator<Item = &'a Arc<Attached>>) -> Known {
 /// Participants by name.
 type Known = BTreeMap<String, (ParticipantUid, BTreeMap<String, String>)>;
 
-/// A watcher that builds its view only from published changes.
+/// A simulated client that learns who is present in the room only from the published presence changes.
 #[derive(Debug, Default)]
 struct Watcher {
     known: Known,

@@ -12,9 +12,10 @@ use crate::commits::requests::{binary_update, commit, post, push, put, send};
 
 /// Key prefix of the entries that the test's filtered streams and subscriptions receive.
 pub const SHOWN: &str = "shown/";
-/// Size of a large value, message or update. Three of this size exceed the usual batch size of 64 KiB.
+/// Size of a large value, message or update. Three such payloads together exceed 64 KiB, the usual size of a batch of
+/// events.
 pub const LARGE_BYTES: usize = 24 << 10;
-/// Size at which a feed splits an update into several events.
+/// Size above which the host splits a document update into several events.
 const PART_BYTES: usize = 256 << 10;
 
 /// The subject of an event, in just enough detail to decide which subscriptions should receive the event.
@@ -49,14 +50,15 @@ impl History {
 
     /// Creates the document [`NOTES`], and returns a history that starts at the revision of that creation.
     ///
-    /// A host keeps a document's individual updates until it compacts the document for the second time. The test's
-    /// first update is more than twice as large as all later updates together, so the later updates are too small to
-    /// trigger that second compaction.
+    /// The test needs the document's individual updates, which a host keeps only until its second compaction of the
+    /// document. The first update is therefore more than twice as large as all later updates together. The later
+    /// updates then stay too small to trigger a second compaction.
     pub async fn start_after_creating_document(ada: &Caller) -> History {
         History::starting_at(ada.push(NOTES, binary_update(1, 1_100 << 10)).await.unwrap())
     }
 
-    /// Makes a commit in which each write takes one revision, and records its events.
+    /// Commits `writes`, and records the events that subscribers should receive. Each write must change the room, so
+    /// that it gets its own revision.
     pub async fn commit(&mut self, ada: &Caller, writes: Vec<Write>) {
         let response = ada.commit(commit(writes.clone())).await.unwrap();
         assert_eq!(response.revision + 1 - response.first_revision, writes.len() as u64);
@@ -73,11 +75,12 @@ impl History {
         }
     }
 
-    /// Makes commits that cross each limit on a batch of events sent to a subscriber: the number of events and their
-    /// size.
+    /// Makes commits whose events exceed the limits of one batch for a subscriber. Some commits exceed the limit on the
+    /// number of events, and others the limit on their size.
     pub async fn make_oversized_commits(&mut self, ada: &Caller) {
-        // A feed reads 256 events from storage at once. Each commit has 120 events, of which 100 pass the filter. With
-        // or without the filter, the first read thus ends inside the third commit.
+        // A subscription reads 256 events from storage at once. Each commit has 120 events, of which 100 match the key
+        // filter that some subscriptions use. With or without that filter, the first read thus ends inside the third
+        // commit.
         for _ in 0..3 {
             let write = |number| {
                 if number % 6 == 5 {
@@ -91,8 +94,9 @@ impl History {
         for _ in 0..3 {
             self.commit(ada, vec![post("", "short"); 100]).await;
         }
-        // These commits exceed 64 KiB for each kind of data. Each commit sends to its own queue, because a subscriber
-        // that catches up from storage gets only the latest item counts of each queue.
+        // In each of these commits, the document updates, the entries and the messages each exceed 64 KiB. Each commit
+        // sends to its own queue, because a subscriber that catches up from storage gets only the latest item counts of
+        // each queue.
         for round in 1..=2 {
             let mut writes = Vec::new();
             for number in 0..4 {
@@ -121,13 +125,14 @@ impl History {
         }
     }
 
-    /// Returns the revision of the last event that the feed shows.
+    /// Returns the revision of the last recorded event that a subscriber of `feed` receives.
     pub fn last_revision(&self, feed: Feed) -> u64 {
         self.events.iter().rfind(|event| feed.shows(event.subject)).expect("the feed shows an event").revision
     }
 
-    /// Asserts that the batches hold exactly the feed's events after the revision `after`, that no commit is split, and
-    /// that each cursor covers the commits of its batch.
+    /// Asserts that the batches hold exactly the events that the subscription `feed` must deliver after the revision
+    /// `after`. Also asserts that no commit is split across batches, and that each batch's cursor is at or after the
+    /// end of the batch's last commit.
     pub fn check(&self, feed: Feed, after: u64, batches: &[Batch]) {
         let mut expected: &[EventSummary] = &self.events_after(feed, after);
         for Batch { cursor, events } in batches {

@@ -1,4 +1,4 @@
-//! Reads the batches of any kind of stream or subscription in the same way.
+//! Gives the tests one interface for reading batches of events from any kind of stream or subscription.
 
 use conclave_proto::v1::client_frame::Body as Asked;
 use conclave_proto::v1::server_frame::Body;
@@ -16,11 +16,11 @@ use crate::state::requests::watch;
 /// All topics whose events have revisions.
 const TOPICS: [Topic; 4] = [Topic::Documents, Topic::Messages, Topic::Queues, Topic::State];
 
-/// A stream or subscription of the room [`LAB`].
+/// The kind of stream or subscription through which a test reads the events of the room [`LAB`].
 #[derive(Debug, Clone, Copy)]
 pub enum Feed {
     WatchRoom,
-    /// `WatchRoom` for the topic of messages.
+    /// A `WatchRoom` stream that asks only for messages.
     WatchRoomMessages,
     /// `WatchRoom` with a token that may only read the entries under [`SHOWN`].
     WatchRoomWithLimitedToken,
@@ -48,12 +48,12 @@ impl Feed {
 }
 
 pub struct Batch {
-    /// The revision after which a reader resumes once it has this batch.
+    /// A reader that has received this batch resumes after this revision.
     pub cursor: u64,
     pub events: Vec<v1::Event>,
 }
 
-/// A stream in which `None` stands for the `Live` marker.
+/// A stream of event batches. `None` stands for the `Live` marker, which says that the reader has caught up.
 type Elements = BoxStream<'static, Option<Batch>>;
 
 pub struct Reader {
@@ -81,7 +81,7 @@ macro_rules! elements {
 }
 
 impl Reader {
-    /// Opens the feed on the room's leader.
+    /// Opens the event stream or subscription that `feed` selects, on the room's leader.
     pub async fn open(cluster: &Cluster, feed: Feed, after_revision: u64) -> Reader {
         let bob = match feed {
             Feed::WatchRoomWithLimitedToken => caller_limited_to(cluster, &[], &[&format!("{SHOWN}*")]).await,
@@ -123,7 +123,7 @@ impl Reader {
         batches
     }
 
-    /// Reads batches until an event has at least this revision.
+    /// Reads event batches until an event's revision is at least `revision`.
     pub async fn until_revision(&mut self, revision: u64) -> Vec<Batch> {
         let mut batches = Vec::<Batch>::new();
         while batches.last().and_then(|batch| batch.events.last()).is_none_or(|event| event.revision < revision) {

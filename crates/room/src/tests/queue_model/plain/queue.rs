@@ -21,7 +21,7 @@ pub enum Place {
         lease_ms: u64,
         consumer: String,
         receiver: u64,
-        /// True if a unary receive call got this item while the item was suspected of having crashed a consumer.
+        /// True if the item was suspected of having crashed a consumer when a unary receive call took this lease.
         is_suspect: bool,
         /// Set if the consumer's client has disconnected. Holds the kind of failure to record if this delivery fails.
         lost: Option<FailureKind>,
@@ -49,12 +49,14 @@ pub struct Queue {
     pub settings: QueueSettings,
     pub items: BTreeMap<u64, Item>,
     pub last: u64,
-    /// Attempt and time of each acknowledgement, by item number.
+    /// For each acknowledged item, by item number: the delivery attempt that was acknowledged, and the time of the
+    /// acknowledgement.
     pub acked: BTreeMap<u64, (u32, u64)>,
-    /// Items that may have crashed a consumer. These items are delayed, but an idle consumer may receive them before
-    /// the delay ends.
+    /// Items that may have crashed a consumer. Their redelivery is delayed, except to a consumer that holds no other
+    /// item.
     pub suspects: BTreeSet<u64>,
-    /// Item number and expiry time of each message id.
+    /// For each message id that is remembered for deduplication: the number of its item, and the time at which the id
+    /// is forgotten.
     pub messages: BTreeMap<Bytes, (u64, u64)>,
     /// Deadlines and durations of expired leases, by consumer. May include consumers that no longer hold a lease.
     pub losses: BTreeMap<String, Vec<(u64, u64)>>,
@@ -66,14 +68,15 @@ impl Item {
         self.expires.is_some_and(|expires| expires <= now)
     }
 
-    /// True if the consumer crashed or disconnected during the last delivery.
+    /// True if the item's last failed delivery failed because its consumer crashed or disconnected.
     pub fn is_suspect(&self) -> bool {
         self.failures
             .last()
             .is_some_and(|last| [FailureKind::ConsumerLost, FailureKind::SharedLoss].contains(&last.kind))
     }
 
-    /// Returns how long an item that may have crashed its consumer waits for an idle consumer.
+    /// Returns how long an item that is suspected of crashing a consumer is held back, waiting for an idle consumer
+    /// that can process it alone.
     pub fn isolation_ms(&self) -> u64 {
         let together = self.failures.iter().filter(|failure| failure.kind == FailureKind::SharedLoss);
         together.fold(10_000, |wait, _| 2 * wait)
@@ -133,7 +136,7 @@ impl Queue {
         self.leased().map(|(number, item, _)| (*number, item.attempts)).collect()
     }
 
-    /// Returns the future deadlines of all leases, delays, item expiries and message ids.
+    /// Returns all future times at which a lease, a delay, an item or a remembered deduplication id expires.
     pub fn ends(&self, now: u64) -> Vec<u64> {
         let of_place = self.items.values().filter_map(|item| match item.place {
             Place::Leased { deadline, .. } => Some(deadline),
@@ -146,8 +149,7 @@ impl Queue {
     }
 
     /// Returns the items whose leases have expired, each with the kind of failure to record. Two expired leases of one
-    /// consumer count as one crash if their deadlines are close together. Close means at most half the duration of the
-    /// shorter lease apart.
+    /// consumer count as one crash if their deadlines differ by at most half the duration of the shorter lease.
     pub fn failures_of_expired_leases(&self, now: u64) -> BTreeMap<u64, FailureKind> {
         let mut ended = BTreeMap::new();
         for (number, item, consumer) in self.leased() {
@@ -185,8 +187,9 @@ impl Queue {
         bound > 0 && self.leased().filter(|(_, _, by)| *by == consumer).count() >= bound
     }
 
-    /// True if this consumer may receive an item that is suspected of having crashed a consumer. A stream must hold no
-    /// lease at all. For a unary receive call, the consumer must hold no other suspected item.
+    /// True if this consumer may receive an item that is suspected of having crashed a consumer. A streaming consumer
+    /// may receive one only if it holds no lease at all. A unary receive call may receive one only if its consumer
+    /// holds no other suspected item.
     pub fn may_receive_suspect(&self, consumer: &str, is_stream: bool) -> bool {
         let is_suspect = |item: &Item| matches!(item.place, Place::Leased { is_suspect: true, .. });
         !self.leased().any(|(_, item, by)| by == consumer && (is_stream || is_suspect(item)))
@@ -212,7 +215,8 @@ impl Queue {
         ttl_ms.into_iter().chain(self.settings.retention_ms).min().map(|lives| from + lives)
     }
 
-    /// Makes the first item of each group ready if it is still waiting in the group.
+    /// Makes the first item of each item group ready for delivery, if that item is still marked as waiting for earlier
+    /// items of its group.
     pub fn make_first_item_of_each_group_ready(&mut self) {
         let mut seen = BTreeSet::new();
         for item in self.items.values_mut() {
@@ -226,8 +230,8 @@ impl Queue {
     }
 
     /// Puts an item back in the queue, delayed by `wait` milliseconds. If `wait` is 0, the item becomes ready
-    /// immediately. The exception is an item that may have crashed its consumer: that item is delayed for a limited
-    /// time, during which only an idle consumer may receive it.
+    /// immediately, unless it may have crashed its consumer. Such an item is isolated for a limited time, during which
+    /// only a consumer that holds no other item may receive it.
     pub fn requeue_after_failure(&mut self, number: u64, wait: u64, now: u64) {
         let item = self.items.get_mut(&number).unwrap();
         item.place = match wait {
@@ -265,7 +269,7 @@ impl Queue {
         item
     }
 
-    /// Forgets the message id of a removed item.
+    /// Removes the message id of a removed item from the ids that are remembered for deduplication.
     pub fn message_id_expiry_key(&mut self, number: u64, item: &Item) {
         let known_until = item.send_time + self.settings.deduplication_window_ms;
         self.messages.retain(|_, message| *message != (number, known_until));

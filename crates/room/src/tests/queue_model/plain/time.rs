@@ -1,5 +1,4 @@
-//! Copies into the model what the shard's timers did, such as expiring leases, and checks that the timers fired on
-//! time.
+//! Checks that the real shard's timers fired on time, and copies their effects, such as expired leases, into the model.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +8,7 @@ use super::super::super::harness::MINUTE;
 use super::{ItemRemovalReason, Model, Place};
 use crate::read::{ItemStatus, ItemView};
 
-/// Maximum delay between a deadline and the queue timer that handles it.
+/// Maximum time by which a queue's timer may fire after the deadline that it handles.
 const SPACING_MS: u64 = 20;
 
 impl Model {
@@ -79,7 +78,8 @@ impl Model {
         self.next_revision(is_seen);
     }
 
-    /// Drops from the model the ack records that have expired in the shard. Checks that no ack record expired early.
+    /// Removes from the model the acknowledgements that the real shard no longer remembers. Checks that the shard
+    /// remembered each of them for at least ten minutes.
     pub fn drop_acks_expired_in_shard(&mut self, name: &str, is_remembered: impl Fn(u64) -> bool) {
         let (now, queue) = (self.now, self.queues.get_mut(name).unwrap());
         queue.acked.retain(|number, (_, time)| {

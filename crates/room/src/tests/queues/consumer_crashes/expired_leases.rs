@@ -5,7 +5,7 @@ use conclave_types::FeatureLevel;
 use super::*;
 use crate::Receiver;
 
-/// Receives one item with a separate unary call, as each thread of a worker does.
+/// Receives one item with a unary call. This simulates a worker whose threads each make their own receive calls.
 fn receive_one_by_unary_call(shard: &mut Shard) -> Vec<(u64, u32)> {
     receive_one_with_lease_duration(shard, 30_000)
 }
@@ -16,7 +16,8 @@ fn receive_one_with_lease_duration(shard: &mut Shard, lease_ms: u64) -> Vec<(u64
     ids(&leased(shard.run(lease_command_for_receiver(1, receiver, false, lease_ms))))
 }
 
-/// Returns a shard in which `items` items were each leased by a thread of one worker, and all the leases have expired.
+/// Returns a shard in which one consumer has leased `items` items, each with a separate receive call. All the leases
+/// have expired.
 fn shard_with_expired_leases_of_one_worker(settings: SettingsPatch, items: usize) -> Shard {
     let mut shard = sent(settings, items);
     (0..items).for_each(|_| assert_eq!(receive_one_by_unary_call(&mut shard).len(), 1));
@@ -31,7 +32,8 @@ fn leases_of_one_consumer_that_expire_together_do_not_count_as_attempts() {
     (0..3).for_each(|_| assert_eq!(receive_one_by_unary_call(&mut shard).len(), 1));
     shard.run(lease_command_for_consumer("another", 1, 0));
     shard.wait(30_001);
-    // Limit the first `Advance` command to 3 units of work, which is enough to expire only the leases of items 1 and 2.
+    // Limit the first `Advance` command, which runs due timers, to changing 3 records. That is enough to expire only
+    // the leases of items 1 and 2.
     assert_eq!(shard.run(advance(3)), Outcome::Advanced { more: true });
     audit(&shard.tables);
     shard.advance();
@@ -197,9 +199,9 @@ fn unary_receives_of_one_consumer_get_items_suspected_of_a_crash_one_at_a_time()
 
 #[test]
 fn second_consumer_crash_dead_letters_only_the_item_suspected_from_the_first_crash() {
-    // Run the test twice: once the host reports the consumer's crash, and once it does not. The queue notices an
-    // unreported crash only when the leases expire after 30 seconds. Item 2 is delayed for less than 30 seconds after
-    // the first crash, so in the unreported case item 2 is ready again.
+    // Run the test twice: once the host reports the consumer's second crash, and once it does not. The queue notices an
+    // unreported crash only after 30 seconds, when the leases expire. The first crash delayed item 2 for less than 30
+    // seconds, so in the unreported case item 2 is ready again by then.
     for (is_reported, places) in [(true, (0, 0, 2, 0)), (false, (1, 0, 1, 0))] {
         let mut shard = shard_with_expired_leases_of_one_worker(attempts(1), 2);
         shard.run(send(&["new"]));
@@ -224,7 +226,8 @@ fn leases_received_together_and_extended_separately_expire_as_one_consumer_crash
         shard.run(extend(&[(item, 1)], 30_000));
         audit(&shard.tables);
     }
-    // The leases expire at different times: item 3 after 30 seconds, the others one and two seconds later.
+    // The leases expire at different times. The lease of item 3 expires 30 seconds after it began, and the other two
+    // leases expire one and two seconds after that.
     for (wait, isolated) in [(28_001, 1), (1_000, 2), (1_000, 3)] {
         shard.wait(wait);
         shard.advance();

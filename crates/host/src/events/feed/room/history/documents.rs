@@ -2,12 +2,12 @@
 //!
 //! Updates that the subscriber is missing may already have been compacted. In that case, the subscriber gets the
 //! document's whole compacted state as one event. The event normally has the revision of the newest update in the
-//! compacted state. If catching up ends before that revision, the event has the revision at which catching up ends. The
+//! compacted state. If the catch-up ends at an earlier revision, the event has that earlier revision instead. The
 //! subscriber may later receive some of the compacted updates again, which is harmless in Yjs.
 //!
 //! A compacted state is read whole, and stays in memory until all its parts are sent. Its size is at most
-//! [`MAX_DOCUMENT_BYTES`]. A subscriber holds only one compacted state at a time, because reading pauses while the send
-//! buffer is full.
+//! [`MAX_DOCUMENT_BYTES`]. The host keeps only one compacted state per subscriber in memory, because it stops reading
+//! while the subscriber's send buffer is full.
 //!
 //! [`MAX_DOCUMENT_BYTES`]: conclave_types::limits::MAX_DOCUMENT_BYTES
 
@@ -25,16 +25,16 @@ use crate::events::update::Update;
 use crate::faults::Fault;
 use crate::shard::broken;
 
-/// Limits on the number and total size of one document's updates that are read ahead at once.
+/// Maximum number and total size of the updates in one read-ahead from one document.
 const AHEAD_UPDATES: usize = 64;
 const AHEAD_BYTES: usize = 32 << 10;
-/// Maximum bytes of updates that are read ahead across all documents. Above this limit, the feed drops every document's
-/// read-ahead buffer and later reads the dropped updates again.
+/// Maximum total size of the updates that are read ahead for all documents. Above this limit, the reader discards every
+/// document's read-ahead buffer, and later reads the discarded updates from storage again.
 const MAX_AHEAD_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
 pub struct Documents {
-    /// For each document, the earliest revision at which its next event may be.
+    /// For each document, a lower bound on the revision of its next event.
     next: BTreeSet<(Revision, DocumentNumber)>,
     known: BTreeMap<DocumentNumber, Document>,
     ahead_bytes: usize,
@@ -46,7 +46,7 @@ pub struct Document {
     /// rename.
     earlier: Vec<(Revision, DocumentPath)>,
     updated: Timestamp,
-    /// True if the document's next event is its whole compacted state rather than a single update.
+    /// True if the next event to send for this document is its whole compacted state, not a single update.
     base_is_next: bool,
     /// Updates that were read ahead and are not yet in the send buffer.
     ahead: VecDeque<StoredUpdate>,
@@ -54,9 +54,9 @@ pub struct Document {
 }
 
 impl Documents {
-    /// Selects the changed documents that the caller may open. A document may have been renamed from a path that the
-    /// caller may not open. The caller has never received the content of that document, so the document is read from
-    /// its beginning.
+    /// Selects the changed documents that the caller may open. One of them may have been renamed from a path that the
+    /// caller may not open. The caller then has none of that document's content, so all of its updates are read, not
+    /// only the new ones.
     pub fn of<'a>(
         claims: &Claims,
         changed: Vec<DocumentView>,
@@ -92,7 +92,8 @@ impl Documents {
         self.next.first().copied()
     }
 
-    /// Takes a document out of this set, so that the caller can read the document's next events.
+    /// Removes a document from the set of documents with pending events, and returns it. The caller then reads the
+    /// document's next events.
     pub fn begin(&mut self, revision: Revision, number: DocumentNumber) -> Option<Document> {
         self.next.remove(&(revision, number));
         let document = self.known.remove(&number)?;
@@ -100,8 +101,8 @@ impl Documents {
         Some(document)
     }
 
-    /// Returns a document to this set after its events were read. `next` is the revision of its next possible event. If
-    /// `next` is `None`, the document has no more events and is dropped.
+    /// Puts a document back into this set after its events were read. `next` is a lower bound on the revision of its
+    /// next event. If `next` is `None`, the document has no more events and is dropped.
     pub fn end(&mut self, document: Document, number: DocumentNumber, next: Option<Revision>) {
         let Some(next) = next else { return };
         self.next.insert((next, number));
@@ -115,9 +116,9 @@ impl Documents {
 }
 
 impl Document {
-    /// Adds the document's events from `revision` up to `upto` to the send buffer. `before` is the position of the next
-    /// event from any other source, and reading stops there to keep the revision order. Returns the next revision at
-    /// which the document may have an event.
+    /// Adds the document's events from `revision` up to `upto` to the send buffer. To keep all events in revision
+    /// order, stops at `before`, the position of the room's next event outside this document. Returns the next revision
+    /// at which the document may have an event.
     pub fn take(
         &mut self,
         view: &View<'_>,

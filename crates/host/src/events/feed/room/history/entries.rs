@@ -26,8 +26,8 @@ impl EntryChangeReader {
 
     /// Refills `waiting` from storage if `waiting` is empty and the reader has not reached the revision `upto`.
     ///
-    /// Old changes may have been deleted from the history before the reader reached them. In that case, returns the
-    /// revision of the newest deleted change.
+    /// The room may have deleted old changes from its history before the reader reached them. In that case, returns the
+    /// revision of the newest deleted change. Otherwise returns `None`.
     pub fn refill(
         &mut self,
         at: &FeedContext,
